@@ -20,7 +20,9 @@ COPY Cargo.toml Cargo.lock ./
 COPY src/core/Cargo.toml src/core/
 COPY src/node/Cargo.toml src/node/
 COPY src/sim/Cargo.toml src/sim/
+COPY src/pages/Cargo.toml src/pages/
 COPY src/lab/Cargo.toml src/lab/
+COPY src/playground/Cargo.toml src/playground/
 COPY fuzz/Cargo.toml fuzz/
 COPY tests/oracle/Cargo.toml tests/oracle/
 COPY deploy/rocksdb deploy/

@@ -20,7 +20,7 @@ CLIENTS := --manifest-path tests/clients/Cargo.toml
 TEST_PROFILE := --release --locked --config tests/checks.toml
 TEST_BUILD := $(TEST_PROFILE) --features quarry/rule-switches
 # The same for the package quarry-$(1) alone.
-only = $(TEST_PROFILE) -p quarry-$(1) $(if $(filter core sim,$(1)),,--features quarry-node/rule-switches)
+only = $(TEST_PROFILE) -p quarry-$(1) $(if $(filter core sim pages playground,$(1)),,--features quarry-node/rule-switches)
 NEXTEST := $(CARGO) nextest run $(TEST_BUILD)
 BUILD_BINARY := $(CARGO) build $(TEST_BUILD) --bin quarry
 TEST_CLIENTS = cargo nextest run --release --locked $(CLIENTS) --success-output immediate
@@ -87,7 +87,7 @@ endif
 
 test-unit:
 	@deploy/setup tests
-	$(if $(CRATE),$(if $(filter core sim,$(CRATE)),cargo,$(CARGO)) nextest run $(call only,$(CRATE)),$(NEXTEST)) --lib $(ARGS)
+	$(if $(CRATE),$(if $(filter core sim pages playground,$(CRATE)),cargo,$(CARGO)) nextest run $(call only,$(CRATE)),$(NEXTEST)) --lib $(ARGS)
 
 test-pages:
 	@deploy/setup node
@@ -136,6 +136,11 @@ test-wheel: dist #- Install the wheel in a new environment, and run nodes and th
 	@deploy/setup python
 	DIST="$(CARGO_TARGET_DIR)/dist" $(TEST_PYTHON) -m wheel -s
 
+test-site: site #- Play the playground's lessons in three browsers, and compare its records with the native ones
+	@deploy/setup browsers
+	$(BUILD_BINARY)
+	QUARRY_SITE="$(CARGO_TARGET_DIR)/site" $(TEST_BROWSER) -m site --numprocesses 2
+
 check-macos: #- Type-check the program for macOS on Apple silicon
 	@deploy/setup
 	deploy/with-target aarch64-apple-darwin cargo check --locked --bin quarry --config deploy/check-macos.toml \
@@ -146,6 +151,7 @@ test-all: ## Run `make test` and all other suites, the calibration, the check fo
 	$(MAKE) test-oracle
 	$(MAKE) test-python
 	$(MAKE) test-long
+	$(MAKE) test-site
 	$(MAKE) calibrate
 	$(MAKE) test-electrum
 	$(MAKE) test-containers test-wheel
@@ -296,6 +302,10 @@ bench-dashboard: #- Time blocks from being found to being on the dashboard; NODE
 	$(BROWSER_PYTHON) tests/browser/bench.py --nodes $(or $(NODES),8) --history $(or $(HISTORY),0) --blocks $(or $(BLOCKS),60) \
 	  $(if $(KBITS),--kbits $(KBITS))
 
+bench-site: site #- Measure the playground's size, its first step at 10 Mbit/s, and its response with 1,000 nodes
+	@deploy/setup browser
+	QUARRY_SITE="$(CARGO_TARGET_DIR)/site" $(BROWSER_PYTHON) tests/browser/bench_site.py
+
 bench-class: #- Measure a class of scripted students; ARGS="load --students 30" selects parts (join, load, flood, lecture) and sizes
 	@deploy/setup
 	$(CARGO) build --release --locked
@@ -310,6 +320,10 @@ docs: ## Regenerate the tables of the manual's reference
 book: #- Build the manual as a website in target/book
 	@deploy/setup book
 	mdbook build docs --dest-dir "$(CARGO_TARGET_DIR)/book"
+
+site: book ## Build a static website with the playground and the manual in target/site
+	@deploy/setup site
+	deploy/with-target wasm32-unknown-unknown deploy/site
 
 screenshot: #- Run a class and a lab until they fork, and write docs/images/classroom.png and dashboard.png
 	@deploy/setup browser

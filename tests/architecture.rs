@@ -43,6 +43,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("sim/scenario", "error statistics model"),
     ("sim/program", "error model scenario"),
     ("sim/report", "error statistics model scenario"),
+    ("sim/live", "error model simulator scenario report"),
     ("lab/directory", ""),
     ("lab/nodes", "directory"),
     ("lab/class", "directory nodes"),
@@ -228,7 +229,7 @@ fn lab_reaches_nodes_through_their_servers_and_the_simulator_through_traits() {
         }
         let layer = layer_of(&module_of(&path));
         if !matches!(&*layer, "lab/experiment" | "lab/session") {
-            for module in ["simulator", "scenario", "report", "program"] {
+            for module in ["simulator", "scenario", "report", "program", "live"] {
                 assert!(!names(&code, &format!("quarry_sim::{module}")), "{path:?}");
             }
         }

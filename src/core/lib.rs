@@ -4,6 +4,7 @@
 
 pub mod consensus;
 pub mod keys;
+#[cfg(unix)]
 pub mod os;
 pub mod primitives;
 pub mod util;

@@ -6,7 +6,9 @@
 //! This crate is internal. Only the crate `quarry` has a public API.
 
 pub mod error;
+pub mod live;
 pub mod model;
+#[cfg(unix)]
 pub mod program;
 pub mod report;
 pub mod scenario;

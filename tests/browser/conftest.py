@@ -10,6 +10,7 @@ import threading
 import pytest
 from fake_log import FakeLab, Log
 from harness import PROJECTOR, Quarry, chromium, load, new_context, new_phone
+from static_site import serve_site
 
 CLONE_NEWNET = 0x40000000
 SIOCSIFFLAGS = 0x8914
@@ -18,7 +19,7 @@ LONG_TEST_SECONDS = 600
 
 
 def pytest_itemcollected(item):
-    if item.get_closest_marker("long"):
+    if item.get_closest_marker("long") or item.get_closest_marker("site"):
         item.add_marker(pytest.mark.timeout(LONG_TEST_SECONDS))
 
 
@@ -115,3 +116,9 @@ def start_class(quarry):
 def log(fake_lab):
     """Opens the dashboard, which then shows the records that the test sends."""
     return Log(fake_lab.visit(PROJECTOR))
+
+
+@pytest.fixture(scope="session")
+def site():
+    with serve_site() as url:
+        yield url

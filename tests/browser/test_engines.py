@@ -1,11 +1,15 @@
-"""A student's journey in WebKit and Firefox. Playwright cannot drive the system's builds of them."""
+"""Journeys in WebKit and Firefox. Playwright cannot drive the system's builds of them."""
 
+import base64
 import json
+import os
 import shutil
+from pathlib import Path
 
 import pytest
 from class_support import ScriptedStudent
-from harness import FIND_TIMEOUT_MS, call, free_port, serving
+from harness import FIND_TIMEOUT_MS, ROOT, call, free_port, serving
+from static_site import link
 
 # The commands of the WebDriver servers, and the capabilities of their sessions.
 ENGINES = {
@@ -24,6 +28,9 @@ class Session:
 
     def post(self, path, **body):
         return call(self._url, path, "", json.dumps(body).encode(), timeout=None)["value"]
+
+    def screenshot(self):
+        return base64.b64decode(call(self._url, "/screenshot", "")["value"])
 
     def find(self, xpath):
         [element] = self.post("/element", using="xpath", value=xpath).values()
@@ -70,3 +77,19 @@ def test_student_joins_pays_and_mines(session, start_class):
     session.press("Lock joining")
     session.find("//*[@id='events'][contains(., 'Joining was locked')]")
     assert [paid["amount"] for paid in lab.events("payment") if not paid["label"]] == ["2.50000000"]
+
+
+@pytest.mark.site
+def test_playground_plays_a_lesson_from_a_link(session, site, request):
+    lesson = (ROOT / "src/sim/scenario/builtin/signatures.toml").read_text()
+    session.post("/window/rect", width=1280, height=900)
+    session.post("/url", url=site + link(lesson))
+    for step in range(1, 8):
+        session.find(f"//*[@id='lesson'][@data-step='{step}'][@data-status='']")
+        session.press("Next")
+    session.press("Pay Bob 2 coins")
+    session.find("//*[@data-field='change'][contains(., '47.9')]")
+    session.press("Mine a block")
+    session.find("//*[@id='lesson'][contains(., 'Lesson complete')]")
+    if directory := os.environ.get("QUARRY_SHOTS"):
+        Path(directory, f"site-{request.node.callspec.id}.png").write_bytes(session.screenshot())

@@ -1,11 +1,11 @@
 // What the dashboard shows of a class, and how it reads the event stream.
 
 import assert from "node:assert/strict";
-import { adoptToken } from "../../src/lab/dashboard/assets/model/api.js";
-import { classBar } from "../../src/lab/dashboard/assets/dashboard/class-bar.js";
-import { classNotices } from "../../src/lab/dashboard/assets/dashboard/class-notices.js";
-import { header } from "../../src/lab/dashboard/assets/dashboard/header.js";
-import { Stream } from "../../src/lab/dashboard/assets/model/stream.js";
+import { adoptToken } from "../../src/pages/assets/model/api.js";
+import { classBar } from "../../src/pages/assets/dashboard/class-bar.js";
+import { classNotices } from "../../src/pages/assets/dashboard/class-notices.js";
+import { header } from "../../src/pages/assets/dashboard/header.js";
+import { Stream } from "../../src/pages/assets/model/stream.js";
 import { Log, test, texts } from "./support.mjs";
 
 function viewOfClass(status) {

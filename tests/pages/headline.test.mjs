@@ -1,7 +1,7 @@
 // What the dashboard says about the state of the network.
 
 import assert from "node:assert/strict";
-import { headline } from "../../src/lab/dashboard/assets/dashboard/headline.js";
+import { headline } from "../../src/pages/assets/dashboard/headline.js";
 import { Log, test, texts } from "./support.mjs";
 
 const title = (log) => texts(headline(log.view()), "h1")[0];

@@ -6,7 +6,7 @@ import {
   negotiate,
   tr,
   trCount,
-} from "../../src/lab/dashboard/assets/common/language.js";
+} from "../../src/pages/assets/common/language.js";
 
 /** Returns the files with this ending below a directory of src, as one text. */
 function read(directory, ending) {
@@ -18,9 +18,9 @@ function read(directory, ending) {
 const literals = (text, pattern) => [...text.matchAll(pattern)].map((found) => JSON.parse(found[1]));
 
 test("Spanish has every string of the pages, and none that is unused", () => {
-  const pages = read("lab/dashboard/assets", ".js");
+  const pages = read("pages/assets", ".js") + read("playground/assets", ".js");
   const used = literals(pages, /\btr(?:Parts|Count|Later)?\(\s*("(?:[^"\\]|\\.)*")/g);
-  const keys = literals(read("lab/dashboard/languages", "es.toml"), /^("(?:[^"\\]|\\.)*") =/gm);
+  const keys = literals(read("pages/languages", "es.toml"), /^("(?:[^"\\]|\\.)*") =/gm);
   const lessons = read("sim/scenario/builtin", ".toml").replaceAll("\\\n", "").replaceAll('"\n', '"');
   const missing = used.filter((text) => !keys.includes(text));
   const unused = keys.filter((key) => !used.includes(key) && !lessons.includes(`"${key}"`));

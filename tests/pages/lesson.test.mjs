@@ -1,11 +1,11 @@
 // Stepping through a lesson, its questions and pictures, and the progress of its task.
 
 import assert from "node:assert/strict";
-import { goalBoard } from "../../src/lab/dashboard/assets/lessons/goal-board.js";
-import { columnsOf } from "../../src/lab/dashboard/assets/lessons/lanes.js";
-import { questionCard, resolutionLine } from "../../src/lab/dashboard/assets/lessons/question.js";
-import { back } from "../../src/lab/dashboard/assets/lessons/steps.js";
-import { progressOf, taskLine } from "../../src/lab/dashboard/assets/lessons/task.js";
+import { goalBoard } from "../../src/pages/assets/lessons/goal-board.js";
+import { columnsOf } from "../../src/pages/assets/lessons/lanes.js";
+import { questionCard, resolutionLine } from "../../src/pages/assets/lessons/question.js";
+import { back } from "../../src/pages/assets/lessons/steps.js";
+import { progressOf, taskLine } from "../../src/pages/assets/lessons/task.js";
 import { Log, test, texts } from "./support.mjs";
 
 const CAPTION = { title: "Title", text: "Text.", steps: 4, waiting: false, focus: null };

@@ -1,7 +1,7 @@
 // What a task's screen offers a student next.
 
 import assert from "node:assert/strict";
-import { needsTabs, nextMove } from "../../src/lab/dashboard/assets/student/moves.js";
+import { needsTabs, nextMove } from "../../src/pages/assets/student/moves.js";
 import { test } from "./support.mjs";
 
 const taskOf = (...controls) => ({

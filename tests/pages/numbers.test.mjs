@@ -1,8 +1,8 @@
 // The numbers that people type.
 
 import assert from "node:assert/strict";
-import { asciiDigits, parseDecimal } from "../../src/lab/dashboard/assets/common/numbers.js";
-import { numberField } from "../../src/lab/dashboard/assets/common/widgets.js";
+import { asciiDigits, parseDecimal } from "../../src/pages/assets/common/numbers.js";
+import { numberField } from "../../src/pages/assets/common/widgets.js";
 import { test } from "./support.mjs";
 
 test("digits of every decimal script are read", () => {

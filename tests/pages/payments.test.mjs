@@ -1,8 +1,8 @@
 // Fee bumps and double spends on the dashboard.
 
 import assert from "node:assert/strict";
-import { paymentList } from "../../src/lab/dashboard/assets/dashboard/payment-list.js";
-import { transactionPanel } from "../../src/lab/dashboard/assets/dashboard/transaction-panel.js";
+import { paymentList } from "../../src/pages/assets/dashboard/payment-list.js";
+import { transactionPanel } from "../../src/pages/assets/dashboard/transaction-panel.js";
 import { Log, test, texts } from "./support.mjs";
 
 /** Alice pays Bob 1 coin, and then spends the same coin on `second`. */

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { EditedChain } from "../../src/lab/dashboard/assets/pictures/edited-chain.js";
-import { merkleLevels } from "../../src/lab/dashboard/assets/pictures/merkle.js";
-import { PICTURES, picture } from "../../src/lab/dashboard/assets/pictures/pictures.js";
+import { EditedChain } from "../../src/pages/assets/pictures/edited-chain.js";
+import { merkleLevels } from "../../src/pages/assets/pictures/merkle.js";
+import { PICTURES, picture } from "../../src/pages/assets/pictures/pictures.js";
 import { test, texts } from "./support.mjs";
 
 const sha256 = (bytes) => createHash("sha256").update(bytes).digest();

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { displayHash, fromHex, sha256d } from "../../src/lab/dashboard/assets/common/sha256.js";
+import { displayHash, fromHex, sha256d } from "../../src/pages/assets/common/sha256.js";
 import { test } from "./support.mjs";
 
 const GENESIS_HEADER = [

@@ -6,8 +6,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { layOut } from "../../src/node/explorer/assets/shared/tree-layout.js";
-import { charts } from "../../src/lab/dashboard/assets/dashboard/charts.js";
-import { treeScene } from "../../src/lab/dashboard/assets/dashboard/tree-scene.js";
+import { charts } from "../../src/pages/assets/dashboard/charts.js";
+import { treeScene } from "../../src/pages/assets/dashboard/tree-scene.js";
 import { Log, test, texts, viewOf } from "./support.mjs";
 
 const RECORDING = new URL("../browser/recorded_run/", import.meta.url);

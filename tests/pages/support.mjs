@@ -3,9 +3,9 @@
 import { basename } from "node:path";
 import { test as nodeTest } from "node:test";
 import { runInNewContext } from "node:vm";
-import { Snapshot } from "../../src/lab/dashboard/assets/model/snapshot.js";
-import { Stream } from "../../src/lab/dashboard/assets/model/stream.js";
-import { View } from "../../src/lab/dashboard/assets/model/view.js";
+import { Snapshot } from "../../src/pages/assets/model/snapshot.js";
+import { Stream } from "../../src/pages/assets/model/stream.js";
+import { View } from "../../src/pages/assets/model/view.js";
 
 const timeout = 10_000;
 

@@ -5,13 +5,11 @@
 //! student's node. Every request must pass the `Host` and `Origin` checks, so that no other site can use the viewer's browser.
 
 mod addresses;
-mod assets;
 mod audience;
 mod class;
 mod client;
 mod events;
 mod explorers;
-mod language;
 pub(crate) mod replay;
 mod response;
 mod routes;
@@ -19,6 +17,5 @@ mod server;
 mod site;
 
 pub use client::Client;
-pub(crate) use language::Languages;
 pub use server::Access;
 pub(crate) use server::Dashboard;

@@ -16,13 +16,14 @@ use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use futures::StreamExt;
 use quarry_node::http;
+use quarry_pages::assets;
 use quarry_sim::model::action::Action;
 use quarry_sim::model::details::Query;
 
 use super::audience::Audience;
 use super::response::{busy, error, read_json};
 use super::site::Site;
-use super::{assets, class, events, explorers, replay};
+use super::{class, events, explorers, replay};
 use crate::class::Reason;
 
 /// Maximum size of an action in bytes.
@@ -289,15 +290,10 @@ async fn query(
     Path((kind, id)): Path<(String, String)>,
     headers: HeaderMap,
 ) -> Response {
-    let parsed = match kind.as_str() {
-        "node" => id.parse().map(Query::Node),
-        "block" => (id.parse().map(Query::Block)).map_err(|_| hex_error("a block hash")),
-        "tx" => (id.parse().map(Query::Transaction)).map_err(|_| hex_error("a txid")),
-        _ => return error(StatusCode::NOT_FOUND, "no such page"),
-    };
-    let query = match parsed {
-        Ok(query) => query,
-        Err(invalid) => return error(StatusCode::BAD_REQUEST, invalid),
+    let query = match Query::parse(&kind, &id) {
+        Some(Ok(query)) => query,
+        Some(Err(invalid)) => return error(StatusCode::BAD_REQUEST, invalid),
+        None => return error(StatusCode::NOT_FOUND, "no such page"),
     };
     let capacity = site.capacity(&headers);
     let Ok(_waiting) = capacity.waiting.try_acquire() else {
@@ -307,8 +303,4 @@ async fn query(
         network.details(&query)
     })
     .await
-}
-
-fn hex_error(what: &str) -> String {
-    format!("{what} has 64 hex digits")
 }

@@ -7,12 +7,12 @@ use std::{fs, io, process};
 use quarry_core::util::log;
 use quarry_node::http::{self, Limits};
 use quarry_node::node::ListenAt;
+use quarry_pages::Languages;
 use quarry_sim::error::LabError;
 use quarry_sim::model::backend::LiveNetwork;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use super::language::Languages;
 use super::routes::router;
 use super::site::Site;
 use crate::class::Class;

@@ -8,6 +8,7 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use quarry_node::http::{HostPolicy, PermitPool};
+use quarry_pages::Languages;
 use quarry_sim::error::LabError;
 use quarry_sim::model::backend::LiveNetwork;
 use serde::Serialize;
@@ -17,7 +18,6 @@ use tokio::time::sleep;
 
 use super::addresses::AddressLimits;
 use super::audience::Audience;
-use super::language::Languages;
 use super::response::{busy, error};
 use crate::class::Class;
 use crate::directory::{Endpoint, Lab};

@@ -19,6 +19,7 @@ use quarry_sim::model::details::{Details, Query};
 use quarry_sim::model::event::Level;
 use quarry_sim::model::limits::check_action;
 use quarry_sim::model::log::Log;
+use quarry_sim::model::payments::History;
 use quarry_sim::model::status::Status;
 use quarry_sim::model::topology::Topology;
 use serde_json::json;
@@ -31,8 +32,7 @@ use super::cluster::{Cluster, START_TIMEOUT};
 use super::convergence::Convergence;
 use super::node::Node;
 use super::parallel::for_each;
-use super::payments::history::History;
-use super::payments::inspection::Inspector;
+use super::payments::inspection::{inspect, inspector, tamper};
 use super::payments::wallets::{Shortfall, Wallets};
 use super::process::launcher::{Launcher, ProcessOptions};
 use super::process::supervisor::ProcessSupervisor;
@@ -280,7 +280,7 @@ impl Controller {
                 wallets.pay(payment, &self.payments, Shortfall::Mine, &|_| Ok(()))
             }
             Action::Inspect { payment } => {
-                Inspector::new(cluster, &self.payments, payment)?.inspect()
+                inspect(cluster, &inspector(cluster, &self.payments, payment)?)
             }
             Action::Tamper {
                 payment,
@@ -288,8 +288,8 @@ impl Controller {
                 amount,
                 via,
             } => {
-                let inspector = Inspector::new(cluster, &self.payments, payment)?;
-                inspector.tamper(*what, amount.0, &*cluster.client(via)?)
+                let inspector = inspector(cluster, &self.payments, payment)?;
+                tamper(cluster, &inspector, *what, amount.0, via)
             }
             Action::Leave { node } => network_actions::set_away(reconciler, node, true),
             Action::Return { node } => network_actions::set_away(reconciler, node, false),

@@ -24,7 +24,7 @@ use super::client::NodeClient;
 use super::cluster::{Cluster, START_TIMEOUT};
 use super::controller::Controller;
 use super::network_actions;
-use super::payments::inspection::Inspector;
+use super::payments::inspection::inspector;
 use super::payments::wallets::{Approval, Shortfall, Wallets};
 use super::process::supervisor::ProcessSupervisor;
 use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
@@ -276,7 +276,7 @@ impl StudentNodes {
 
     /// Describes a payment for its sender's page, without logging it.
     pub(crate) fn inspect(&self, txid: Txid) -> Result<Inspection, LabError> {
-        Inspector::new(self.cluster(), &self.0.payments, &txid.to_string())?.describe()
+        inspector(self.cluster(), &self.0.payments, &txid.to_string())?.describe()
     }
 
     pub(crate) fn address(&self, key: PubkeyHash) -> Address {

@@ -7,7 +7,9 @@ use std::{net, thread};
 
 use itertools::Itertools;
 use quarry_node::node::ListenAt;
+use quarry_pages::Languages;
 use quarry_sim::error::LabError;
+use quarry_sim::live::Simulation;
 use quarry_sim::model::action::Action;
 use quarry_sim::model::backend::LiveNetwork;
 use quarry_sim::model::config::LabConfig;
@@ -21,9 +23,8 @@ use tokio_util::sync::CancellationToken;
 use super::course::{Course, Program};
 use super::materials::Materials;
 use super::playback::{Network, Playback};
-use super::simulation::Simulation;
 use crate::class::{Class, ClassSettings, check_roster, has_roster, retire_roster};
-use crate::dashboard::{Access, Dashboard, Languages};
+use crate::dashboard::{Access, Dashboard};
 use crate::directory::{Endpoint, Lab};
 use crate::nodes::{Controller, NodeSource, Reset};
 
@@ -133,9 +134,10 @@ impl Session {
             Source::Nodes(nodes) => {
                 Network::Nodes(Controller::open(&lab, config, nodes, own_stop)?)
             }
-            Source::Simulator { speed } => {
-                Network::Simulated(Box::new(Simulation::open(&lab, config, speed, own_stop)?))
-            }
+            Source::Simulator { speed } => Network::Simulated(
+                Box::new(Simulation::new(config, speed, own_stop)),
+                Arc::new(lab.lock()?),
+            ),
         };
         let stored = lab.stored_classes();
         match reset {

@@ -5,11 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use quarry_core::util::{format, input};
+use quarry_pages::Languages;
 use quarry_sim::error::LabError;
 use quarry_sim::model::config::BackendKind;
 use quarry_sim::scenario::Scenario;
-
-use crate::dashboard::Languages;
 
 /// Maximum size of a language file. The built-in one has less than a tenth of this.
 const MAX_LANGUAGE_BYTES: u64 = 1 << 20;
@@ -157,7 +156,13 @@ mod tests {
         let materials = load(&[
             ("week10.toml", "title = 'Ten'\n[[step]]\ntitle = 'Hello'"),
             ("Week2.TOML", "title = 'Two'\n[[step]]\ntitle = 'Hello'"),
-            ("real.toml", &Source::built_in("fees").unwrap().text),
+            (
+                "real.toml",
+                &Source::built_in("fees")
+                    .unwrap()
+                    .text
+                    .replace("[chain]", "[chain]\nretarget = 'quarry'"),
+            ),
             ("._week2.toml", "\0"),
             ("notes.txt", "["),
             ("week3.toml.txt", ""),

@@ -5,18 +5,11 @@
 //! |---|---|
 //! | `lifecycle`, `playback` | start, restart and shutdown; one pass, with its lesson |
 //! | `course`, `materials` | the networks between which a lab can switch; a teacher's own lessons and languages |
-//! | `simulation`, `pacer`, `clock` | a simulation as a live network; its thread; its speed |
-//! | `publisher`, `sample` | what the log gets of a simulation; the nodes that a large one shows |
 
-mod clock;
 mod course;
 mod lifecycle;
 mod materials;
-mod pacer;
 mod playback;
-mod publisher;
-mod sample;
-mod simulation;
 
 pub use lifecycle::{Frontend, Session, SessionConfig, Source};
 pub use materials::Materials;

@@ -1,6 +1,7 @@
 //! One pass of a live lab, from the start of its nodes to their shutdown. It adds the actions that
 //! concern a lesson or a class to those of the nodes.
 
+use std::fs::File;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
@@ -8,21 +9,19 @@ use std::time::{Duration, Instant};
 
 use quarry_core::util::sync::lock;
 use quarry_sim::error::LabError;
+use quarry_sim::live::{Simulation, log_results};
 use quarry_sim::model::action::{Action, Outcome};
 use quarry_sim::model::backend::LiveNetwork;
 use quarry_sim::model::caption::LessonStatus;
 use quarry_sim::model::details::{Details, Query};
-use quarry_sim::model::event::{Event, Level, Pace};
+use quarry_sim::model::event::{Event, Pace};
 use quarry_sim::model::log::Log;
 use quarry_sim::model::status::{Lessons, Status};
-use quarry_sim::report::analysis::Analysis;
-use quarry_sim::scenario::Scenario;
 use quarry_sim::scenario::next_button::NextButton;
-use quarry_sim::scenario::player::{Mode, Played, play};
+use quarry_sim::scenario::player::{Mode, play};
 use tokio_util::sync::CancellationToken;
 
 use super::course::{Course, Program, entry};
-use super::simulation::Simulation;
 use crate::class::{self, Class};
 use crate::nodes::{Controller, Driver};
 
@@ -34,7 +33,8 @@ const RESTART_NOTICE: Duration = Duration::from_millis(300);
 
 pub(super) enum Network {
     Nodes(Arc<Controller>),
-    Simulated(Box<Simulation>),
+    /// With the lock of the lab, whose stored nodes it leaves alone.
+    Simulated(Box<Simulation>, Arc<File>),
 }
 
 pub(super) struct Playback {
@@ -77,7 +77,7 @@ impl Playback {
     fn network(&self) -> &dyn LiveNetwork {
         match &self.network {
             Network::Nodes(controller) => &**controller,
-            Network::Simulated(simulation) => &**simulation,
+            Network::Simulated(simulation, _) => &**simulation,
         }
     }
 
@@ -99,37 +99,11 @@ impl Playback {
                     let mut driver = Driver::new(controller);
                     let played = play(scenario, &mut driver, Mode::Audience(&self.next));
                     driver.finish();
-                    self.report(scenario, &played);
+                    log_results(self.log(), scenario, &played);
                 }
                 Ok(())
             }
-            Network::Simulated(simulation) => simulation.run(scenario, |backend| {
-                if let Some(scenario) = scenario {
-                    self.report(
-                        scenario,
-                        &play(scenario, backend, Mode::Audience(&self.next)),
-                    );
-                }
-            }),
-        }
-    }
-
-    /// Logs the results of a scenario as notes. The player has logged a failure, after which the lab
-    /// itself can go on.
-    fn report(&self, scenario: &Scenario, played: &Played) {
-        if played.result.is_err() {
-            return;
-        }
-        let log = self.log();
-        for check in played.checks.iter().filter(|check| !check.passed) {
-            log.note(Level::Warning, format!("assertion failed: {check}"));
-        }
-        let analysis = Analysis::new(scenario, &played.seen);
-        if let Some(result) = analysis.headline().filter(|found| found.theory.is_some()) {
-            log.note(Level::Info, result.to_string());
-        }
-        if scenario.has_end() {
-            log.note(Level::Info, "the scenario has ended, and mining is paused");
+            Network::Simulated(simulation, _) => simulation.run(scenario, &self.next),
         }
     }
 
@@ -137,7 +111,7 @@ impl Playback {
     pub(super) fn has_ended(&self) -> Option<Result<(), LabError>> {
         match &self.network {
             Network::Nodes(controller) => controller.has_ended(),
-            Network::Simulated(_) => None,
+            Network::Simulated(..) => None,
         }
     }
 
@@ -151,7 +125,7 @@ impl Playback {
         }
         let stopped = match &self.network {
             Network::Nodes(nodes) => nodes.shutdown(kills),
-            Network::Simulated(simulation) => {
+            Network::Simulated(simulation, _) => {
                 simulation.stop_token().cancel();
                 Ok(())
             }
@@ -166,7 +140,9 @@ impl Playback {
         let config = program.config.clone();
         let network = match &self.network {
             Network::Nodes(controller) => Network::Nodes(controller.successor(config, stop)?),
-            Network::Simulated(old) => Network::Simulated(Box::new(old.successor(config, stop))),
+            Network::Simulated(old, lab_lock) => {
+                Network::Simulated(Box::new(old.successor(config, stop)), Arc::clone(lab_lock))
+            }
         };
         let (course, class) = (Arc::clone(&self.course), self.class.clone());
         Ok(Some(Self::new(network, program, course, class)))

@@ -98,7 +98,7 @@ fn record_types_of_the_pages_have_only_keys_that_the_lab_writes() {
         .into();
     let records = schema["oneOf"].as_array().unwrap().iter();
     let records = records.map(|record| &record["properties"]);
-    let source = include_str!("../dashboard/assets/model/records.js");
+    let source = include_str!("../../pages/assets/model/records.js");
     let declared: Vec<_> = source.split("{type: \"").skip(1).collect();
     assert!(declared.len() > 20);
     for text in declared {

@@ -99,13 +99,13 @@ define_action!(
             /// The node that gets the block reward.
             node: NodeRef,
         },
-        /// Logs a payment's bytes, signature and block as an `inspection` record. It needs real nodes.
+        /// Logs a payment's bytes, signature and block as an `inspection` record.
         Inspect {
             /// The label of an earlier payment. Outside a scenario file, the txid works too.
             payment: String,
         },
         /// Submits a falsified copy of a payment or of its block, and logs the node's response as an
-        /// `inspection` record. A rejection is not an error. It needs real nodes.
+        /// `inspection` record. A rejection is not an error.
         Tamper {
             /// The label of an earlier payment. Outside a scenario file, the txid works too.
             payment: String,

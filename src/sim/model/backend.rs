@@ -51,6 +51,11 @@ pub trait Backend {
     /// The player checks its conditions after each [`Update::Idle`].
     fn next(&mut self, deadline: f64) -> Result<Update, LabError>;
 
+    /// Whether [`Self::next`] has returned because it may not block. The player then yields.
+    fn would_block(&self) -> bool {
+        false
+    }
+
     /// Begins an operation, whose end [`Self::next`] reports. Only one runs at a time.
     fn begin(&mut self, operation: Operation);
 

@@ -47,10 +47,10 @@ pub enum ChainEvent {
     Final { block: BlockId },
 }
 
-fn simulated_bytes(seed: u64, kind: u64, number: usize) -> [u8; 32] {
+fn simulated_bytes(seed: u64, kind: u64, number: u64) -> [u8; 32] {
     let mut bytes = [0; 32];
     for (word, chunk) in (kind << 8..).zip(bytes.chunks_mut(8)) {
-        chunk.copy_from_slice(&keyed(seed, word, number as u64).to_le_bytes());
+        chunk.copy_from_slice(&keyed(seed, word, number).to_le_bytes());
     }
     bytes
 }
@@ -58,7 +58,7 @@ fn simulated_bytes(seed: u64, kind: u64, number: usize) -> [u8; 32] {
 /// The hash of a simulated block, from which [`simulated_block`] reads the number back.
 #[inline]
 pub fn simulated_hash(seed: u64, block: BlockId) -> BlockHash {
-    let mut bytes = simulated_bytes(seed, 1, block);
+    let mut bytes = simulated_bytes(seed, 1, block as u64);
     bytes[NUMBER_AT..].copy_from_slice(&(block as u64).to_le_bytes());
     BlockHash::from_bytes(bytes)
 }
@@ -70,10 +70,18 @@ pub fn simulated_block(hash: &BlockHash) -> BlockId {
 
 /// The txid of a simulated payment.
 pub(crate) fn simulated_txid(seed: u64, payment: usize) -> Txid {
-    Txid::from_bytes(simulated_bytes(seed, 2, payment))
+    Txid::from_bytes(simulated_bytes(seed, 2, payment as u64))
+}
+
+/// The txid of a simulated block's coinbase. No payment has so high a number.
+pub(crate) fn simulated_coinbase(seed: u64, block: BlockId) -> Txid {
+    Txid::from_bytes(simulated_bytes(seed, 2, u64::MAX - block as u64))
 }
 
 /// The outpoint, as `txid:vout`, that a simulated payment and its rivals spend.
 pub(crate) fn simulated_outpoint(seed: u64, coin: usize) -> String {
-    format!("{}:0", Txid::from_bytes(simulated_bytes(seed, 3, coin)))
+    format!(
+        "{}:0",
+        Txid::from_bytes(simulated_bytes(seed, 3, coin as u64))
+    )
 }

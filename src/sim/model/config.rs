@@ -81,6 +81,8 @@ pub struct Model {
     pub miss_size: f64,
     /// One for each node, or none if all are unlimited. Added nodes repeat the list.
     pub bandwidths: Vec<NodeBandwidth>,
+    /// Whether payments are signed transactions, and blocks have their proof of work.
+    pub signs_payments: bool,
 }
 
 impl Model {
@@ -106,6 +108,7 @@ impl Default for Model {
             miss_rate: 0.0,
             miss_size: 0.1,
             bandwidths: Vec::new(),
+            signs_payments: false,
         }
     }
 }

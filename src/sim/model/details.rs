@@ -14,6 +14,19 @@ pub enum Query {
     Transaction(Txid),
 }
 
+impl Query {
+    /// Reads the last two parts of a route. Returns `None` if there is no such kind.
+    pub fn parse(kind: &str, id: &str) -> Option<Result<Self, String>> {
+        let not_hex = |what| move |_| format!("{what} has 64 hex digits");
+        Some(match kind {
+            "node" => id.parse().map(Self::Node),
+            "block" => id.parse().map(Self::Block).map_err(not_hex("a block hash")),
+            "tx" => id.parse().map(Self::Transaction).map_err(not_hex("a txid")),
+            _ => return None,
+        })
+    }
+}
+
 /// The response to a [`Query`]. Amounts are coins with eight decimals.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
@@ -28,7 +41,7 @@ pub enum Details {
         hash: BlockHash,
         height: u32,
         size: usize,
-        /// The header's timestamp. A simulated block has none.
+        /// The header's timestamp. A simulated block has one only if payments are signed.
         time: Option<u32>,
         transactions: usize,
         /// The first of the block's transactions.

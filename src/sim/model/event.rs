@@ -203,10 +203,10 @@ pub enum Event {
         amount: String,
         /// The label that the action gave the payment, if any.
         label: Option<String>,
-        /// The fee in coins, with eight decimals. A simulated payment has none.
+        /// The fee in coins, with eight decimals. A simulated payment has one only if it is signed.
         #[serde(skip_serializing_if = "Option::is_none")]
         fee: Option<String>,
-        /// The transaction's size, in bytes. A simulated payment has none.
+        /// The transaction's size, in bytes. A simulated payment has one only if it is signed.
         #[serde(skip_serializing_if = "Option::is_none")]
         size: Option<usize>,
     },

@@ -21,9 +21,12 @@ pub(crate) const YEAR: Duration = Duration::from_secs(365 * 86_400);
 pub(crate) const TRY_SIMULATOR: &str = "; that limit applies to real nodes, so add --simulate";
 /// The message about a key that real nodes cannot honour at all.
 pub(crate) const ONLY_SIMULATED: &str = "real nodes cannot honour this, so add --simulate";
-/// The message about a key or an action that only real nodes can honour.
-pub(crate) const NO_TRANSACTIONS: &str =
-    "a simulated payment has no bytes, signature or fee; run this without --simulate";
+/// The message about an action that needs signed payments, in a simulation without them.
+pub(crate) const NO_TRANSACTIONS: &str = "the payments of this simulation have no bytes, signature or fee; \
+    start a scenario with a `fee`, such as the lesson fees, or run this without --simulate";
+/// The message about what a simulation with signed payments lacks.
+pub(crate) const NOT_WITH_TRANSACTIONS: &str = "a simulation with `fee`, `inspect` or `tamper` cannot \
+    have `traffic`, `block_size` or `retarget`";
 
 struct Limits {
     nodes: usize,

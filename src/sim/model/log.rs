@@ -7,10 +7,11 @@
 use std::collections::{HashSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use quarry_core::util::sync::lock;
 use tokio::sync::watch;
+use web_time::{SystemTime, UNIX_EPOCH};
 
 use super::compaction::{Numbered, ancestors, compact};
 use super::event::{Event, Level, Record};
@@ -186,6 +187,22 @@ impl Log {
     pub fn records(&self) -> Vec<Arc<Record>> {
         let inner = lock(&self.0.inner);
         Vec::from_iter(inner.records.iter().map(|(_, record)| Arc::clone(record)))
+    }
+
+    /// Returns at most `limit` records from a sequence number on, and the number at which to continue.
+    pub fn since(&self, position: u64, limit: usize) -> (Vec<Arc<Record>>, u64) {
+        let inner = lock(&self.0.inner);
+        let rest = &inner.records[inner
+            .records
+            .partition_point(|(number, _)| *number < position)..];
+        let records = rest
+            .iter()
+            .take(limit)
+            .map(|(_, record)| Arc::clone(record));
+        (
+            records.collect(),
+            rest.get(limit).map_or(inner.next, |(number, _)| *number),
+        )
     }
 
     /// Returns a reader that starts at the first record.

@@ -22,6 +22,8 @@ pub mod log;
 pub(crate) mod memo;
 pub mod names;
 pub mod observed;
+pub mod payments;
+pub mod polling;
 pub mod random;
 pub(crate) mod regions;
 pub mod replay;

@@ -146,6 +146,10 @@ impl Scenario {
         )))
     }
 
+    pub fn has_captions(&self) -> bool {
+        self.steps.iter().any(|step| step.caption.is_some())
+    }
+
     /// The numbers of the captions that have a task, as an audience counts them.
     pub fn task_steps(&self) -> Vec<usize> {
         let captions = self.steps.iter().filter_map(|step| step.caption.as_ref());

@@ -42,7 +42,6 @@ pub(super) mod timeline;
 mod tips;
 mod wording;
 
-pub use builtin::NEED_REAL_NODES;
 pub use builtin::{BUILT_IN, LESSONS, built_in_names};
 pub use definition::Scenario;
 pub use error::ScenarioError;

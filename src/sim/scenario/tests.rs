@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::strategy::Kind;
-use super::{BUILT_IN, LESSONS, NEED_REAL_NODES, Scenario, Source};
+use super::{BUILT_IN, LESSONS, Scenario, Source};
 use crate::model::action::Action;
 use crate::model::config::BackendKind;
 use crate::model::desired::DesiredState;
@@ -39,17 +39,23 @@ fn shares(scenario: &Scenario) -> Vec<f64> {
 #[test]
 fn built_in_scenarios_have_valid_plans() {
     for (name, _) in BUILT_IN {
-        let backend = match NEED_REAL_NODES.contains(&name) {
-            true => BackendKind::Nodes,
-            false => BackendKind::Simulator,
-        };
-        let scenario = Scenario::load(name, &[], &[], backend).unwrap();
+        let scenario = Scenario::load(name, &[], &[], BackendKind::Simulator).unwrap();
         DesiredState::initial(&scenario.config()).unwrap();
         assert!(!scenario.description.is_empty(), "{name}");
     }
-    for name in NEED_REAL_NODES {
-        let error = Scenario::load(name, &[], &[], BackendKind::Simulator).unwrap_err();
-        assert!(error.to_string().contains("without --simulate"), "{error}");
+}
+
+#[test]
+fn signed_payments_are_refused_beside_what_simulated_blocks_would_lack() {
+    for (key, value) in [("network.traffic", "5"), ("chain.retarget", "quarry")] {
+        let set = [(key.to_owned(), value.to_owned())];
+        let error = Scenario::load("fees", &set, &[], BackendKind::Simulator)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("line") && error.contains("cannot have `traffic`"),
+            "{error}"
+        );
     }
 }
 

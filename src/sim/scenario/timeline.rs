@@ -22,6 +22,21 @@ pub struct Step {
     pub(super) caption: Option<Caption>,
 }
 
+impl Step {
+    /// Whether its action, or a button of its task, needs the bytes or the fee of a payment.
+    pub(super) fn needs_transactions(&self) -> bool {
+        let task = self.caption.iter().flat_map(|caption| &caption.task);
+        let buttons = task.flat_map(|task| &task.terms.buttons);
+        buttons
+            .map(|button| &button.action)
+            .chain(&self.action)
+            .any(|action| match action {
+                Action::Pay(payment) => payment.fee.is_some(),
+                other => matches!(other, Action::Inspect { .. } | Action::Tamper { .. }),
+            })
+    }
+}
+
 #[derive(Debug, Clone)]
 pub(super) struct Caption {
     pub(super) title: String,

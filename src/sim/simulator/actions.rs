@@ -1,16 +1,18 @@
 //! The lab's actions on a simulated network. Each takes effect at once.
 
-use quarry_core::primitives::Amount;
+use quarry_core::primitives::{Amount, Encode};
 use quarry_core::util::format;
 
 use super::payments::{Rejection, Terms};
+use super::signed::{Ledger, SimulatedNode};
 use super::world::World;
 use crate::error::LabError;
 use crate::model::action::{Action, Outcome, Payment, check_label};
-use crate::model::chain_event::{simulated_outpoint, simulated_txid};
+use crate::model::chain_event::simulated_outpoint;
 use crate::model::desired::DesiredState;
 use crate::model::event::{Event, Level, NodeState, Output};
-use crate::model::limits::NO_TRANSACTIONS;
+use crate::model::limits::{NO_TRANSACTIONS, NOT_WITH_TRANSACTIONS};
+use crate::model::payments::{Funding, with_fee};
 use crate::model::values::NodeRef;
 
 /// Maximum blocks of one action. They are all in flight together.
@@ -58,6 +60,9 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
             desired.mining = *on;
             Ok(Outcome::mining(*on))
         }),
+        Action::Traffic { rate } if rate.0 > 0.0 && world.ledger.is_some() => {
+            Err(LabError::invalid(NOT_WITH_TRANSACTIONS))
+        }
         Action::Traffic { rate } => {
             world.set_traffic(rate.0);
             Ok(Outcome::traffic(*rate))
@@ -78,7 +83,31 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
         }
         Action::Stop { node } => Ok(set_up(world, running(world, node)?, false, "stopped")),
         Action::Kill { node } => Ok(set_up(world, running(world, node)?, false, "killed")),
-        Action::Inspect { .. } | Action::Tamper { .. } => Err(LabError::invalid(NO_TRANSACTIONS)),
+        Action::Inspect { payment } => {
+            let (ledger, network) = (ledger(world)?, &world.network);
+            let nodes = world.running().map(|node| SimulatedNode {
+                ledger,
+                network,
+                node,
+            });
+            let inspected = ledger.inspector(payment)?.inspect(nodes)?;
+            Ok(report(world, inspected))
+        }
+        Action::Tamper {
+            payment,
+            what,
+            amount,
+            via,
+        } => {
+            let (ledger, network, node) = (ledger(world)?, &world.network, running(world, via)?);
+            let node = SimulatedNode {
+                ledger,
+                network,
+                node,
+            };
+            let tampered = ledger.inspector(payment)?.tamper(*what, amount.0, &node)?;
+            Ok(report(world, tampered))
+        }
         Action::Class(_) | Action::Student(_) | Action::Leave { .. } | Action::Return { .. } => {
             Err(LabError::no_class())
         }
@@ -91,6 +120,20 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
             "a simulated network cannot do this itself",
         )),
     }
+}
+
+fn ledger(world: &World) -> Result<&Ledger, LabError> {
+    world
+        .ledger
+        .as_deref()
+        .ok_or_else(|| LabError::invalid(NO_TRANSACTIONS))
+}
+
+fn report(world: &mut World, (outcome, events): (Outcome, Vec<Event>)) -> Outcome {
+    for event in events {
+        world.network.output.record(event);
+    }
+    outcome
 }
 
 /// Changes the desired state, and reports the difference.
@@ -195,6 +238,12 @@ fn mine(world: &mut World, node: usize, count: u32) -> Result<Outcome, LabError>
 /// The satoshis that a node can spend, by its own chain and its own payments.
 pub(super) fn balance(world: &World, node: usize) -> u64 {
     let network = &world.network;
+    if let Some(ledger) = &world.ledger {
+        return ledger
+            .spendable(network, node)
+            .map(|coin| coin.amount.units())
+            .sum();
+    }
     let rewards = network
         .blocks
         .rewards(node, world.tip(node).block, &world.spec);
@@ -238,11 +287,11 @@ fn rival_of(
     name: &str,
     from: usize,
     amount: Amount,
-) -> Result<(usize, u32), LabError> {
-    let (txid, seed) = (name.trim().parse().ok(), world.network.output.seed);
+) -> Result<(usize, u64), LabError> {
+    let (txid, output) = (name.trim().parse().ok(), &world.network.output);
     let mut all = world.network.payments.all.iter().enumerate();
     let earlier = all.rfind(|(number, payment)| {
-        Some(simulated_txid(seed, *number)) == txid || payment.terms.label.as_deref() == Some(name)
+        Some(output.txid(*number)) == txid || payment.terms.label.as_deref() == Some(name)
     });
     let terms = &earlier
         .ok_or_else(|| LabError::unknown_payment(name))?
@@ -257,28 +306,69 @@ fn rival_of(
     Ok((terms.coin, terms.fee + 1))
 }
 
+/// Selects the coins of a signed payment.
+fn select_coins(world: &mut World, from: usize, payment: &Payment) -> Result<Funding, LabError> {
+    let (amount, fee) = (payment.amount.0, payment.fee.map(|fee| fee.0));
+    let (history, cost) = (&ledger(world)?.history, with_fee(amount, fee));
+    if let Some(name) = &payment.double_spend {
+        return history.funding_of_rival(name, from + 1, amount, fee);
+    }
+    fund_payment(world, from, cost)?;
+    let coins = ledger(world)?.spendable(&world.network, from).cloned();
+    Funding::select(coins.collect(), amount, fee)
+        .map_err(|had| LabError::too_poor(from + 1, had, cost))
+}
+
+/// The outpoints that a payment spends, and its outputs.
+pub(super) fn inputs_and_outputs(world: &World, payment: usize) -> (Vec<String>, Vec<Output>) {
+    if let Some(ledger) = &world.ledger {
+        let (tx, _) = &ledger.payments[payment];
+        let inputs = tx
+            .inputs
+            .iter()
+            .map(|input| input.previous_output.to_string());
+        return (inputs.collect(), ledger.outputs(tx));
+    }
+    let terms = &world.network.payments.all[payment].terms;
+    let input = simulated_outpoint(world.network.output.seed, terms.coin);
+    (vec![input], vec![output(terms.to, terms.amount)])
+}
+
+/// An output without an address.
+pub(super) fn output(node: usize, satoshis: u64) -> Output {
+    Output {
+        address: None,
+        amount: coins(satoshis).to_decimal_string8(),
+        node: Some(node + 1),
+    }
+}
+
 fn pay(world: &mut World, payment: &Payment) -> Result<Outcome, LabError> {
     let (from, to) = (running(world, &payment.from)?, running(world, &payment.to)?);
     let relay = running(world, payment.via.as_ref().unwrap_or(&payment.from))?;
     let (amount, label) = (payment.amount.0, payment.label.clone());
     label.as_deref().map_or(Ok(()), check_label)?;
-    if payment.fee.is_some() {
-        return Err(LabError::invalid(NO_TRANSACTIONS));
-    }
-    let (coin, fee) = if let Some(name) = &payment.double_spend {
-        rival_of(world, name, from, amount)?
-    } else {
-        fund_payment(world, from, amount)?;
-        (world.network.payments.all.len(), 0)
-    };
-    let terms = Terms {
+    let mut terms = Terms {
         from,
         to,
         amount: amount.units(),
         label: label.clone(),
-        coin,
-        fee,
+        coin: world.network.payments.all.len(),
+        fee: 0,
+        parents: Vec::new(),
+        rewards: Vec::new(),
     };
+    let is_signed = world.ledger.is_some() || payment.fee.is_some();
+    let funding = is_signed
+        .then(|| select_coins(world, from, payment))
+        .transpose()?;
+    match (&funding, &payment.double_spend) {
+        (Some(funding), _) => {
+            ledger(world)?.complete_terms(&mut terms, funding, &world.network.payments)
+        }
+        (None, Some(name)) => (terms.coin, terms.fee) = rival_of(world, name, from, amount)?,
+        (None, None) => fund_payment(world, from, amount)?,
+    }
     let network = &mut world.network;
     let rejected = |rejection| {
         let why = match rejection {
@@ -294,16 +384,29 @@ fn pay(world: &mut World, payment: &Payment) -> Result<Outcome, LabError> {
         LabError::Rejected(format!("node {} rejects the payment: {why}", relay + 1))
     };
     network.payments.check(&terms, relay).map_err(rejected)?;
-    let (number, seed) = (network.payments.add(terms), network.output.seed);
-    let (txid, text) = (simulated_txid(seed, number), amount.to_decimal_string8());
+    let (number, fee, size) = match world.ledger.as_mut().zip(funding) {
+        Some((ledger, funding)) => {
+            let number = ledger.sign(&terms, funding, amount);
+            let (tx, fee) = &ledger.payments[number];
+            if number == network.payments.all.len() {
+                network.payments.add(terms);
+                network.output.txids.push(tx.txid());
+            }
+            (
+                number,
+                Some(coins(*fee).to_decimal_string8()),
+                Some(tx.encoded_len()),
+            )
+        }
+        None => (network.payments.add(terms), None, None),
+    };
+    let (inputs, outputs) = inputs_and_outputs(world, number);
+    let network = &mut world.network;
+    let txid = network.output.txid(number);
     network.output.record(Event::Transaction {
         txid,
-        inputs: vec![simulated_outpoint(seed, coin)],
-        outputs: vec![Output {
-            address: None,
-            amount: text.clone(),
-            node: Some(to + 1),
-        }],
+        inputs,
+        outputs,
     });
     (network.payments.accept(number, relay, &mut network.output)).map_err(rejected)?;
     network.relay_payment(relay, number, None);
@@ -311,10 +414,10 @@ fn pay(world: &mut World, payment: &Payment) -> Result<Outcome, LabError> {
         txid,
         from: from + 1,
         to: to + 1,
-        amount: text,
+        amount: amount.to_decimal_string8(),
         label,
-        fee: None,
-        size: None,
+        fee,
+        size,
     });
     Ok(Outcome::paid(txid, from + 1, to + 1, amount))
 }

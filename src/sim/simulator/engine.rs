@@ -20,7 +20,6 @@ use crate::error::LabError;
 use crate::model::action::{Action, Outcome};
 use crate::model::backend::{Backend, Operation, Update};
 use crate::model::chain::{BLOCK_WORK, EMPTY_BLOCK_SIZE, Retargeting};
-use crate::model::chain_event::simulated_block;
 use crate::model::config::LabConfig;
 use crate::model::desired::DesiredState;
 use crate::model::event::{Event, NodeState};
@@ -53,10 +52,15 @@ pub struct Simulator {
 
 impl Simulator {
     /// Validates the configuration, and starts its nodes and their miners at time 0.
-    pub fn new(config: &LabConfig, options: Options) -> Result<Self, LabError> {
+    pub fn new(config: &LabConfig, mut options: Options) -> Result<Self, LabError> {
         let mut desired = DesiredState::initial(config)?;
         desired.mining = config.mining;
+        options.writes_records |= config.model.signs_payments;
         let mut output = Output::new(config.seed, options.writes_records);
+        if config.model.signs_payments {
+            options.shortcuts.drop_final_blocks = false;
+            output.hashes.push(config.chain.genesis_block().hash());
+        }
         output.record(Event::Lab {
             chain: config.chain.name.clone(),
             block_time: config.interval().map(|interval| interval.as_secs_f64()),
@@ -232,12 +236,13 @@ impl Backend for Simulator {
         if let Some(down) = ends.find(|node| !network.nodes[node - 1].is_up) {
             return Err(LabError::NodeDown(down));
         }
-        network.carry(simulated_block(&block), to - 1);
+        network.carry(network.output.block(&block), to - 1);
         Ok(())
     }
 
     fn tie(&mut self, block: BlockHash, rival: BlockHash) {
-        (self.world).add_tie(simulated_block(&block), simulated_block(&rival));
+        let [block, rival] = [block, rival].map(|hash| self.world.network.output.block(&hash));
+        self.world.add_tie(block, rival);
     }
 
     fn is_stopping(&self) -> bool {

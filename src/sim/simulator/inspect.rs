@@ -7,35 +7,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quarry_core::primitives::{BlockHash, Txid};
 
-use super::actions::{balance, coins, pending};
+use super::actions::{balance, coins, inputs_and_outputs, output, pending};
 use super::engine::Simulator;
-use super::payments::{Holding, Payment};
+use super::payments::Holding;
 use crate::error::LabError;
-use crate::model::chain_event::{simulated_block, simulated_outpoint, simulated_txid};
+use crate::model::chain_event::simulated_coinbase;
 use crate::model::config::NodeGroup;
 use crate::model::desired::DesiredState;
 use crate::model::details::{
     BlockTransaction, Details, Query, TransactionAtNode, TransactionState,
 };
-use crate::model::event::{Census, Event, GroupCensus, NodeState, Output, TipCensus};
+use crate::model::event::{Census, Event, GroupCensus, NodeState, TipCensus};
 use crate::model::names::color;
 
 /// Maximum number of tips that a census lists.
 const MAX_TIPS: usize = 16;
 /// Maximum number of a block's payments that are described.
 const MAX_PAYMENTS: usize = 200;
-
-fn output(node: usize, satoshis: u64) -> Output {
-    Output {
-        address: None,
-        amount: coins(satoshis).to_decimal_string8(),
-        node: Some(node),
-    }
-}
-
-fn output_of(payment: &Payment) -> Output {
-    output(payment.terms.to + 1, payment.terms.amount)
-}
 
 impl Simulator {
     pub const fn desired(&self) -> &DesiredState {
@@ -91,7 +79,7 @@ impl Simulator {
         }
         let payments = network.payments.in_mempool(node - 1).into_iter();
         events.extend(payments.map(|payment| Event::Mempool {
-            txid: simulated_txid(network.output.seed, payment),
+            txid: network.output.txid(payment),
             node,
             state: "added".to_owned(),
         }));
@@ -175,7 +163,7 @@ impl Simulator {
     }
 
     fn block_details(&self, hash: BlockHash) -> Result<Details, LabError> {
-        let (network, block) = (&self.world.network, simulated_block(&hash));
+        let (network, block) = (&self.world.network, self.world.network.output.block(&hash));
         if block >= network.blocks.end() || network.output.hash(block) != hash {
             return Err(LabError::invalid("the simulation has no such block"));
         }
@@ -187,26 +175,40 @@ impl Simulator {
         let (seed, body) = (network.output.seed, network.blocks.body(block));
         let height = network.blocks.tree.height(block);
         let reward = self.world.spec.subsidy_at(height).units();
-        // No payment has so high a number.
-        let coinbase = (height > 0).then(|| BlockTransaction {
-            txid: simulated_txid(seed, usize::MAX - block),
+        let signed = self
+            .world
+            .ledger
+            .as_ref()
+            .map(|ledger| (ledger, &ledger.blocks[block]));
+        let (txid, outputs) = match signed {
+            Some((ledger, mined)) => (
+                mined.transactions[0].txid(),
+                ledger.outputs(&mined.transactions[0]),
+            ),
+            None => (
+                simulated_coinbase(seed, block),
+                vec![output(body.miner as usize, reward)],
+            ),
+        };
+        let coinbase = (height > 0).then_some(BlockTransaction {
+            txid,
             coinbase: true,
-            outputs: vec![output(body.miner as usize + 1, reward)],
+            outputs,
         });
         let payments = network.payments.all.iter().enumerate();
         let payments = payments
             .filter(|(_, payment)| payment.blocks.contains(&(block, height)))
             .take(MAX_PAYMENTS)
-            .map(|(number, payment)| BlockTransaction {
-                txid: simulated_txid(seed, number),
+            .map(|(number, _)| BlockTransaction {
+                txid: network.output.txid(number),
                 coinbase: false,
-                outputs: vec![output_of(payment)],
+                outputs: inputs_and_outputs(&self.world, number).1,
             });
         Ok(Details::Block {
             hash,
             height,
             size: body.size as usize,
-            time: None,
+            time: signed.map(|(_, mined)| mined.header.time),
             transactions: body.transactions as usize,
             txs: coinbase.into_iter().chain(payments).collect(),
         })
@@ -214,8 +216,8 @@ impl Simulator {
 
     fn payment_details(&self, txid: Txid, shown: impl Iterator<Item = usize>) -> Details {
         let network = &self.world.network;
-        let (seed, mut all) = (network.output.seed, network.payments.all.iter().enumerate());
-        let found = all.find(|(number, _)| simulated_txid(seed, *number) == txid);
+        let mut all = network.payments.all.iter().enumerate();
+        let found = all.find(|(number, _)| network.output.txid(*number) == txid);
         let payment = found.map(|(_, payment)| payment);
         let at_node = |node: usize| {
             let (tip, is_up) = (self.world.tip(node - 1), network.nodes[node - 1].is_up);
@@ -234,11 +236,13 @@ impl Simulator {
                 confirmations: block.map_or(0, |(_, height)| u64::from(tip.height - height) + 1),
             }
         };
-        let outpoint = |payment: &Payment| simulated_outpoint(seed, payment.terms.coin);
+        let (inputs, outputs) = found
+            .map(|(number, _)| inputs_and_outputs(&self.world, number))
+            .unwrap_or_default();
         Details::Transaction {
             txid,
-            inputs: Vec::from_iter(payment.map(outpoint)),
-            outputs: Vec::from_iter(payment.map(output_of)),
+            inputs,
+            outputs,
             nodes: shown.map(at_node).collect(),
         }
     }

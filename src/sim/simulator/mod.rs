@@ -18,6 +18,7 @@
 //! | `difficulty`, `ties` | the work of the next block; the side that a miner takes in a tie |
 //! | `fetch` | the requests of `announce` and `compact` relay, and their sizes |
 //! | `network` | what nodes do with messages: relay, validation and sync |
+//! | `signed` | real transactions and blocks, for scenarios that show them |
 //! | `world`, `actions` | the network with its miners; the lab's actions on it |
 //! | `engine` | the order of events, and the back end for the player |
 //! | `inspect` | what a live lab looks up |
@@ -36,6 +37,7 @@ mod options;
 mod output;
 mod payments;
 mod queue;
+mod signed;
 #[cfg(test)]
 mod tests;
 mod ties;

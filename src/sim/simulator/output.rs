@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quarry_core::primitives::BlockHash;
+use quarry_core::primitives::{BlockHash, Txid};
 
 use super::blocks::{Blocks, Body};
 use super::time::{Micros, seconds};
 use crate::model::backend::Update;
-use crate::model::chain_event::{ChainEvent, simulated_hash, simulated_txid};
+use crate::model::chain_event::{ChainEvent, simulated_block, simulated_hash, simulated_txid};
 use crate::model::event::{Event, Record};
 use crate::model::window::BlockId;
 
@@ -22,6 +22,11 @@ pub(super) struct Output {
     records: VecDeque<Update>,
     pub(super) seed: u64,
     writes_records: bool,
+    /// The hash of each block, if payments are signed. The player cannot derive those from numbers, so it
+    /// then reads records, as it does from real nodes.
+    pub(super) hashes: Vec<BlockHash>,
+    /// The txid of each signed payment.
+    pub(super) txids: Vec<Txid>,
 }
 
 impl Output {
@@ -33,6 +38,8 @@ impl Output {
             records: VecDeque::new(),
             seed,
             writes_records,
+            hashes: Vec::new(),
+            txids: Vec::new(),
         }
     }
 
@@ -67,7 +74,25 @@ impl Output {
     }
 
     pub(super) fn hash(&self, block: BlockId) -> BlockHash {
-        simulated_hash(self.seed, block)
+        self.hashes
+            .get(block)
+            .copied()
+            .unwrap_or_else(|| simulated_hash(self.seed, block))
+    }
+
+    /// The inverse of [`Self::hash`]. Any other hash gives an arbitrary number.
+    pub(super) fn block(&self, hash: &BlockHash) -> BlockId {
+        self.hashes
+            .iter()
+            .rposition(|known| known == hash)
+            .unwrap_or_else(|| simulated_block(hash))
+    }
+
+    pub(super) fn txid(&self, payment: usize) -> Txid {
+        self.txids
+            .get(payment)
+            .copied()
+            .unwrap_or_else(|| simulated_txid(self.seed, payment))
     }
 
     pub(super) fn record(&mut self, event: Event) {
@@ -75,17 +100,24 @@ impl Output {
         self.push_record(Update::Record(Arc::new(Record { t, event })));
     }
 
-    /// Adds a record from which the player learns nothing, if records are wanted.
+    /// Adds a record that repeats a [`ChainEvent`] or the configuration, if records are wanted.
     pub(super) fn detail(&mut self, event: impl FnOnce(&Self) -> Event) {
         if self.writes_records {
             let (t, event) = (self.seconds, event(self));
-            self.push_record(Update::Detail(Arc::new(Record { t, event })));
+            let update = if self.hashes.is_empty() {
+                Update::Detail
+            } else {
+                Update::Record
+            };
+            self.push_record(update(Arc::new(Record { t, event })));
         }
     }
 
     #[inline(always)]
     pub(super) fn chain(&mut self, event: ChainEvent) {
-        self.updates.push_back(Some(event));
+        if self.hashes.is_empty() || matches!(event, ChainEvent::Learned { .. }) {
+            self.updates.push_back(Some(event));
+        }
     }
 
     /// Reports a new block, which contains the payments with these numbers.
@@ -122,7 +154,7 @@ impl Output {
             height: blocks.tree.height(block),
             transactions: transactions as usize,
             size: size as usize,
-            payments: Vec::from_iter(payments.iter().map(|at| simulated_txid(output.seed, *at))),
+            payments: Vec::from_iter(payments.iter().map(|at| output.txid(*at))),
             chain_work: blocks.tree.work(block),
         });
         self.detail(|output| Event::BlockSeen {

@@ -1,10 +1,9 @@
 //! The payments that actions have made: where each is in a mempool, and in which blocks.
 //!
-//! There are no coins. A payment conflicts only with its rivals, which are the payments that name it,
+//! Mempools look up no coins. A payment conflicts only with its rivals, which are the payments that name it,
 //! or one of its rivals, as their `double_spend`.
 
 use super::output::Output;
-use crate::model::chain_event::simulated_txid;
 use crate::model::event::Event;
 use crate::model::tree::Tree;
 use crate::model::window::BlockId;
@@ -39,7 +38,11 @@ pub(super) struct Terms {
     /// The first payment among it and its rivals.
     pub(super) coin: usize,
     /// A payment replaces a rival with a lower value.
-    pub(super) fee: u32,
+    pub(super) fee: u64,
+    /// The payments whose outputs a signed payment spends.
+    pub(super) parents: Vec<usize>,
+    /// The blocks whose rewards it spends.
+    pub(super) rewards: Vec<BlockId>,
 }
 
 #[derive(Debug)]
@@ -135,10 +138,29 @@ impl Payments {
             return Err(Rejection::Known);
         }
         if let Some(rival) = self.check(&self.all[payment].terms, node)? {
-            self.set(rival, node, Holding::Nowhere, "replaced", output);
+            self.evict(rival, node, "replaced", output);
         }
         self.set(payment, node, Holding::Mempool, "added", output);
         Ok(())
+    }
+
+    /// Removes a payment from a mempool, with its descendants.
+    fn evict(&mut self, payment: usize, node: usize, state: &str, output: &mut Output) {
+        let mut evicted = vec![payment];
+        // A parent has a lower number than its children.
+        for other in self.in_mempool(node) {
+            if self.all[other]
+                .terms
+                .parents
+                .iter()
+                .any(|parent| evicted.contains(parent))
+            {
+                evicted.push(other);
+            }
+        }
+        for payment in evicted {
+            self.set(payment, node, Holding::Nowhere, state, output);
+        }
     }
 
     /// Moves a payment, and reports `state` if it has entered or left the mempool.
@@ -152,7 +174,7 @@ impl Payments {
         self.in_mempools -= usize::from(old == Holding::Mempool);
         if (old == Holding::Mempool) != (new == Holding::Mempool) {
             output.record(Event::Mempool {
-                txid: simulated_txid(output.seed, payment),
+                txid: output.txid(payment),
                 node: node + 1,
                 state: state.to_owned(),
             });
@@ -185,10 +207,17 @@ impl Payments {
         for payment in confirmed {
             self.set(payment, node, Holding::Chain, "confirmed", output);
             if let Some(rival) = self.held(self.all[payment].terms.coin, node, Holding::Mempool) {
-                self.set(rival, node, Holding::Nowhere, "conflict", output);
+                self.evict(rival, node, "conflict", output);
             }
         }
         disconnected.retain(|payment| self.accept(*payment, node, output).is_ok());
+        for payment in self.in_mempool(node) {
+            let is_stale =
+                |block: &BlockId| tree.work(*block) < tree.work(tip) && !tree.contains(tip, *block);
+            if self.all[payment].terms.rewards.iter().any(is_stale) {
+                self.evict(payment, node, "conflict", output);
+            }
+        }
         disconnected
     }
 

@@ -2,6 +2,7 @@
 //! shortcuts that concern the whole network: it skips a propagation, and it drops final blocks.
 
 use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::Encode;
 
 use super::blocks::Body;
 use super::difficulty::Difficulty;
@@ -11,6 +12,7 @@ use super::network::{Network, Node};
 use super::node_chain::Ranked;
 use super::options::Options;
 use super::payments::PAYMENT_SIZE;
+use super::signed::Ledger;
 use super::ties::Ties;
 use super::time::Micros;
 use super::traffic::{TRAFFIC_SIZE, Traffic};
@@ -47,6 +49,8 @@ pub(super) struct World {
     pub(super) spec: ChainSpec,
     /// Whether the nodes have miners, which may be paused.
     pub(super) has_miners: bool,
+    /// `None` unless payments are signed.
+    pub(super) ledger: Option<Box<Ledger>>,
     traffic: Traffic,
     /// The size of every block, if that does not follow from the traffic.
     block_size: Option<u32>,
@@ -87,6 +91,10 @@ impl World {
             desired,
             spec: config.chain.clone(),
             has_miners: config.interval().is_some(),
+            ledger: config
+                .model
+                .signs_payments
+                .then(|| Box::new(Ledger::new(config, options.stop.clone()))),
             traffic: Traffic::default(),
             block_size: config.model.block_size,
             difficulty: Difficulty::new(config),
@@ -218,7 +226,7 @@ impl World {
         }
         let parent = self.common.unwrap_or(self.network.nodes[miner].tip);
         let lowest_tip = self.difficulty.as_ref().map_or(0, |_| self.lowest_tip());
-        let block = self.create_block(miner, parent);
+        let block = self.create_block(miner, parent)?;
         self.bound_finds(lowest_tip);
         let network = &mut self.network;
         if self.common.is_some() {
@@ -230,20 +238,25 @@ impl World {
         Ok(block.block)
     }
 
-    fn create_block(&mut self, miner: usize, parent: Ranked) -> Ranked {
+    fn create_block(&mut self, miner: usize, parent: Ranked) -> Result<Ranked, LabError> {
         let Network {
             blocks,
             payments,
             output,
             ..
         } = &mut self.network;
-        let mut space = self.spec.max_block_size.saturating_sub(EMPTY_BLOCK_SIZE);
+        let space_after = |size| self.spec.max_block_size.saturating_sub(size);
         let mut included = payments.in_mempool(miner);
-        included.truncate((space / PAYMENT_SIZE) as usize);
-        let count = included.len() as u32;
-        space -= count * PAYMENT_SIZE;
-        let before = blocks.body(parent.block);
-        let (now, least) = (output.now(), EMPTY_BLOCK_SIZE + count * PAYMENT_SIZE);
+        let least = if let Some(ledger) = &mut self.ledger {
+            let block = ledger.mine(&blocks.tree, parent.block, miner, &mut included)?;
+            output.hashes.push(block.hash());
+            block.encoded_len() as u32
+        } else {
+            included.truncate((space_after(EMPTY_BLOCK_SIZE) / PAYMENT_SIZE) as usize);
+            EMPTY_BLOCK_SIZE + included.len() as u32 * PAYMENT_SIZE
+        };
+        let (count, space) = (included.len() as u32, space_after(least));
+        let (now, before) = (output.now(), blocks.body(parent.block));
         let (size, traffic) = if let Some(size) = self.block_size {
             (size.max(least), 0)
         } else {
@@ -271,7 +284,7 @@ impl World {
         if let Some(difficulty) = &mut self.difficulty {
             difficulty.add(block, parent.block, now);
         }
-        block
+        Ok(block)
     }
 
     /// The tip of all running nodes, if they have the same, can reach each other and have nothing to do.

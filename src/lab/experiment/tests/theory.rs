@@ -1,7 +1,7 @@
 //! Simulated runs against published results, and against themselves.
 
 use quarry_sim::report::record_level::RecordLevel;
-use quarry_sim::scenario::{BUILT_IN, NEED_REAL_NODES, Scenario};
+use quarry_sim::scenario::{BUILT_IN, Scenario};
 use quarry_sim::simulator::Shortcuts;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -15,10 +15,7 @@ fn measurement(scenario: &Scenario, key: &str) -> Value {
 
 #[test]
 fn built_in_scenarios_pass_without_a_warning() {
-    for (name, _) in BUILT_IN
-        .iter()
-        .filter(|(name, _)| !NEED_REAL_NODES.contains(name))
-    {
+    for (name, _) in BUILT_IN {
         let scenario = built_in(name, &[]);
         let is_short = scenario.expected_blocks() * (scenario.config.nodes.len() as u64) < 100_000;
         let level = if is_short {

@@ -1,8 +1,8 @@
 //! Explains in a sentence why a node has rejected a payment.
 
 use quarry_sim::error::LabError;
+use quarry_sim::model::payments::Funding;
 
-use super::funding::Funding;
 use crate::nodes::client::{NodeClient, rejection};
 
 /// Replaces the error with which `relay` has rejected the transaction `hex`. The node's reject

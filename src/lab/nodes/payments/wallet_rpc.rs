@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use quarry_core::primitives::BlockHash;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Amount, BlockHash, Encode, OutPoint};
 use quarry_node::rpc::code;
-use quarry_node::rpc::results::UnspentEntry;
+use quarry_node::rpc::results::{SignRawTransaction, UnspentEntry};
 use quarry_sim::error::LabError;
+use quarry_sim::model::payments::{Funding, Utxo};
 use serde_json::json;
 
-use super::transaction::Utxo;
 use crate::nodes::client::{NodeClient, rejection};
 
 /// Maximum number of blocks that one action mines.
@@ -55,5 +57,46 @@ pub(super) fn confirmed(client: &NodeClient, confirmations: u32) -> Result<Vec<U
     let mut unspent: Vec<UnspentEntry> = client.get("listunspent", json!([confirmations]))?;
     unspent.retain(|entry| entry.spendable);
     unspent.sort_by_key(|entry| std::cmp::Reverse(entry.confirmations));
-    Ok(unspent.into_iter().map(Utxo::from).collect())
+    let utxo = |entry: UnspentEntry| Utxo {
+        outpoint: OutPoint {
+            txid: entry.txid,
+            vout: entry.vout,
+        },
+        amount: entry.amount.0,
+        script: entry.script_pubkey,
+    };
+    Ok(unspent.into_iter().map(utxo).collect())
+}
+
+/// Has the sender's wallet sign a payment, and returns it in hex. The change returns to `from`.
+pub(super) fn sign(
+    funding: &Funding,
+    sender: &NodeClient,
+    spec: &ChainSpec,
+    [from, to]: [&str; 2],
+    amount: Amount,
+) -> Result<String, LabError> {
+    let hash = |address| {
+        let parsed = Address::parse(address, spec.address_version);
+        parsed
+            .map(|address| address.pubkey_hash())
+            .map_err(|error| LabError::invalid(error.to_string()))
+    };
+    let tx = funding.transaction([hash(from)?, hash(to)?], amount);
+    // The coins of a double spend may be spent in the sender's chain, so they are described.
+    let previous = funding.inputs.iter().map(|utxo| {
+        let OutPoint { txid, vout } = utxo.outpoint;
+        let amount = utxo.amount.to_string();
+        json!({ "txid": txid, "vout": vout, "scriptPubKey": utxo.script, "amount": amount })
+    });
+    let params = json!([hex::encode(tx.to_bytes()), Vec::from_iter(previous)]);
+    let signed: SignRawTransaction = sender.get("signrawtransactionwithwallet", params)?;
+    if signed.complete {
+        return Ok(signed.hex);
+    }
+    let reason = signed.errors.first().map_or("", |first| &first.error);
+    Err(LabError::invalid(format!(
+        "node {} cannot sign the payment: {reason:?}",
+        sender.number
+    )))
 }

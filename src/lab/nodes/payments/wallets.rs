@@ -14,11 +14,9 @@ use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Outcome, Payment, check_label};
 use quarry_sim::model::event::{Event, Level};
 use quarry_sim::model::observed::ObservedState;
+use quarry_sim::model::payments::{Funding, History, Made, Utxo, total, with_fee};
 use serde_json::json;
 
-use super::funding::Funding;
-use super::history::{History, Made, with_fee};
-use super::transaction::{Utxo, total};
 use super::{rejection, wallet_rpc};
 use crate::nodes::chain_reader::Signed;
 use crate::nodes::client::NodeClient;
@@ -355,7 +353,13 @@ impl<'a> Wallets<'a> {
             (None, Shortfall::Fail) => self.own_funding(&sender, amount, fee)?,
         };
         let chain = &self.cluster.config.chain;
-        let hex = funding.sign(&sender, chain, [&addresses[0], &addresses[1]], amount)?;
+        let hex = wallet_rpc::sign(
+            &funding,
+            &sender,
+            chain,
+            [&addresses[0], &addresses[1]],
+            amount,
+        )?;
         approve(&Signed::new(hex.clone())?)?;
         // The second parameter lifts the limit on the fee rate, because the user has chosen the fee.
         let txid = relay

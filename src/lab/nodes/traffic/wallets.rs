@@ -8,12 +8,12 @@ use quarry_core::keys::{Address, SecretKey, sign_input};
 use quarry_core::primitives::{Amount, BlockHash, Encode, OutPoint, PubkeyHash, Transaction};
 use quarry_node::rpc::results::{ScanTxOutSet, SpenderEntry};
 use quarry_sim::error::LabError;
+use quarry_sim::model::payments::{Utxo, size, total, unsigned};
 use quarry_sim::model::random::Random;
 use serde_json::json;
 
 use super::keys;
 use crate::nodes::client::NodeClient;
-use crate::nodes::payments::transaction::{Utxo, size, total, unsigned};
 use crate::nodes::payments::wallet_rpc::mine;
 
 /// A wallet with more coins than this merges three in a payment, which bounds the UTXO set.
@@ -98,7 +98,10 @@ fn confirmed(
         let scan: ScanTxOutSet = client.get("scantxoutset", json!(["start", descriptors]))?;
         let mature = (scan.unspents.into_iter())
             .filter(|coin| !coin.coinbase || coin.confirmations >= maturity.into());
-        coins.extend(mature.map(Utxo::from));
+        coins.extend(mature.map(|coin| {
+            let (txid, vout) = (coin.txid, coin.vout);
+            Utxo::new(OutPoint { txid, vout }, coin.amount.0)
+        }));
     }
     Ok(coins)
 }

@@ -37,9 +37,6 @@ pub const LESSONS: [&str; 8] = [
     "selfish",
 ];
 
-/// The lessons that show the bytes or the fees of payments, which the simulator does not have.
-pub const NEED_REAL_NODES: [&str; 3] = ["hashing", "signatures", "fees"];
-
 /// The names of the built-in scenarios, separated by commas.
 pub fn built_in_names() -> String {
     BUILT_IN.map(|(name, _)| name).join(", ")

@@ -19,7 +19,7 @@ use crate::model::caption::{Question, TaskTerms};
 use crate::model::chain::Retargeting;
 use crate::model::config::{BackendKind, LabConfig, MAX_LISTED_NODES};
 use crate::model::desired::DesiredState;
-use crate::model::limits::{NO_TRANSACTIONS, check_traffic};
+use crate::model::limits::{NOT_WITH_TRANSACTIONS, check_traffic};
 use crate::model::values::{NodeRef, Percent};
 use crate::scenario::attacker::Role;
 use crate::scenario::condition::{Condition, Metric, Need};
@@ -81,6 +81,19 @@ pub(super) fn validate(
         )
     }) {
         config.block_time.get_or_insert(DEFAULT_BLOCK_TIME);
+    }
+    if config.backend == BackendKind::Simulator
+        && let Some(first) = steps.iter().position(Step::needs_transactions)
+    {
+        let has_traffic =
+            config.traffic > 0.0 || has(|action| matches!(action, Action::Traffic { .. }));
+        if has_traffic
+            || config.model.block_size.is_some()
+            || config.retargeting != Retargeting::None
+        {
+            return Err(root.at("step").items()[first].problem(NOT_WITH_TRANSACTIONS));
+        }
+        config.model.signs_payments = true;
     }
     if !end.is_set() && steps.is_empty() {
         return Err(root.at("end").problem(
@@ -276,14 +289,6 @@ impl DryRun<'_> {
         }
     }
 
-    /// Rejects what needs the bytes of a transaction, unless the nodes are real.
-    fn check_real_nodes(&self, cursor: Cursor<'_>) -> Parsed<()> {
-        match self.backend {
-            BackendKind::Nodes => Ok(()),
-            BackendKind::Simulator => Err(cursor.invalid(NO_TRANSACTIONS)),
-        }
-    }
-
     /// The sender of the earlier payment that has this label.
     fn sender(&self, label: &str, cursor: Cursor<'_>) -> Parsed<usize> {
         let unknown = || cursor.invalid(format!("no earlier payment has the label {label:?}"));
@@ -358,11 +363,9 @@ impl DryRun<'_> {
             }
             Action::Pay(payment) => self.pay(payment, step)?,
             Action::Inspect { payment } => {
-                self.check_real_nodes(name)?;
                 self.sender(payment, step.at("payment"))?;
             }
             Action::Tamper { payment, via, .. } => {
-                self.check_real_nodes(name)?;
                 self.sender(payment, step.at("payment"))?;
                 self.running(via, step.at("via"))?;
             }
@@ -397,9 +400,6 @@ impl DryRun<'_> {
 
     fn pay(&mut self, payment: &Payment, step: Cursor<'_>) -> Parsed<()> {
         let from = self.running(&payment.from, step.at("from"))?;
-        if let Some(fee) = step.get("fee") {
-            self.check_real_nodes(fee)?;
-        }
         if let Some(label) = &payment.double_spend {
             let cursor = step.at("double_spend");
             let sender = self.sender(label, cursor)?;

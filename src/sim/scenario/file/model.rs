@@ -79,6 +79,8 @@ pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Pars
         return Err(cursor.at("block_size").invalid(reason));
     }
     Ok(Model {
+        // The steps decide this.
+        signs_payments: false,
         hop: delay(table.hop_delay, "hop_delay", default.hop)?,
         validation: delay(
             table.validation_delay,

@@ -24,6 +24,7 @@ use crate::model::backend::{Backend, Operation, Update};
 use crate::model::chain_event::ChainEvent;
 use crate::model::config::MAX_LISTED_NODES;
 use crate::model::event::{Event, Level, NodeState, Record};
+use crate::model::polling::{complete, yield_now};
 
 /// Seconds between two checks of whether the audience has pressed Next or needs a message.
 const LESSON_INTERVAL: f64 = 0.01;
@@ -85,10 +86,19 @@ impl Played {
     }
 }
 
-/// Plays a scenario to its end.
+/// Plays a scenario to its end, on a back end that may block.
 pub fn play<'a>(scenario: &'a Scenario, backend: &'a mut dyn Backend, mode: Mode<'a>) -> Played {
+    complete(play_yielding(scenario, backend, mode))
+}
+
+/// The same on any back end. It yields whenever [`Backend::would_block`].
+pub(crate) async fn play_yielding<'a>(
+    scenario: &'a Scenario,
+    backend: &'a mut dyn Backend,
+    mode: Mode<'a>,
+) -> Played {
     let mut player = Player::new(scenario, backend, mode);
-    let result = player.play();
+    let result = player.play().await;
     for attacker in player.attackers.iter().filter(|_| result.is_err()) {
         if let Some(block) = attacker.last_block(&player.seen) {
             player.seen.count_as_published(block);
@@ -98,7 +108,7 @@ pub fn play<'a>(scenario: &'a Scenario, backend: &'a mut dyn Backend, mode: Mode
         && !player.is_headless()
         && !matches!(error, LabError::Stopping)
     {
-        player.report_failure(error);
+        player.report_failure(error).await;
     }
     Played {
         result,
@@ -169,14 +179,14 @@ impl<'a> Player<'a> {
         matches!(self.mode, Mode::Headless(_))
     }
 
-    fn play(&mut self) -> Result<(), LabError> {
+    async fn play(&mut self) -> Result<(), LabError> {
         let scenario = self.scenario;
         if !self.is_headless() && self.lesson.is_none() && !scenario.description.is_empty() {
             let text = format!("{}: {}", scenario.title, scenario.description);
             self.backend.note(Level::Info, text);
         }
         while self.seen.started.is_none() {
-            self.read_records(f64::INFINITY)?;
+            self.read_records(f64::INFINITY).await?;
         }
         self.backend.check()?;
         if !self.attackers.is_empty() {
@@ -187,11 +197,11 @@ impl<'a> Player<'a> {
         let shows_balances = self.lesson.is_some() || scenario.shows_balances();
         if shows_balances && shows_all_nodes || scenario.tests(Metric::Balance) {
             self.backend.follow_balances();
-            self.read_records(f64::NEG_INFINITY)?;
+            self.read_records(f64::NEG_INFINITY).await?;
         }
         for step in &scenario.steps {
             let number = self.done + 1;
-            match self.step(step) {
+            match self.step(step).await {
                 Ok(true) => self.done = number,
                 Ok(false) => break,
                 Err(LabError::Stopping) => return Err(LabError::Stopping),
@@ -201,7 +211,7 @@ impl<'a> Player<'a> {
             }
         }
         if scenario.end.is_set() {
-            self.wait(0.0, &[], true)?;
+            self.wait(0.0, &[], true).await?;
         }
         let skipped = &scenario.steps[self.done..];
         if let Some(lesson) = self.lesson.as_mut().filter(|_| !skipped.is_empty()) {
@@ -227,7 +237,7 @@ impl<'a> Player<'a> {
                     passed: false,
                 }),
         );
-        self.finish()?;
+        self.finish().await?;
         if !self.ends_with_caption() {
             let assertions = scenario.assertions.iter();
             (self.checks).extend(assertions.map(|assert| assert.check(&self.seen)));
@@ -245,11 +255,11 @@ impl<'a> Player<'a> {
     }
 
     /// Informs the audience of the error that has ended the scenario.
-    fn report_failure(&mut self, error: &LabError) {
+    async fn report_failure(&mut self, error: &LabError) {
         // Without its strategy, an attacker's node would mine a fork of its own for ever.
         let had_attackers = !std::mem::take(&mut self.attackers).is_empty();
         let pause = Operation::Apply(Action::Mining { on: false });
-        let is_paused = had_attackers && self.run(pause).is_ok();
+        let is_paused = had_attackers && self.run(pause).await.is_ok();
         if !self
             .lesson
             .as_mut()
@@ -264,21 +274,21 @@ impl<'a> Player<'a> {
     }
 
     /// Returns false if the run ended first.
-    fn step(&mut self, step: &'a Step) -> Result<bool, LabError> {
+    async fn step(&mut self, step: &'a Step) -> Result<bool, LabError> {
         let time = step
             .at
             .as_secs_f64()
             .max(self.time() + step.after.as_secs_f64());
         let waits = step.delays_audience || self.is_headless();
-        if waits && !self.wait(time, &step.until, false)? {
+        if waits && !self.wait(time, &step.until, false).await? {
             return Ok(false);
         }
         if let Some(action) = &step.action {
-            self.perform(action)?;
+            self.perform(action).await?;
         }
         self.activity = None;
         match (&step.caption, &self.mode) {
-            (Some(caption), &Mode::Audience(next)) => self.teach(caption, next)?,
+            (Some(caption), &Mode::Audience(next)) => self.teach(caption, next).await?,
             (caption, _) => {
                 let checks = step.assert.iter().map(|assert| assert.check(&self.seen));
                 self.checks.extend(checks);
@@ -291,18 +301,18 @@ impl<'a> Player<'a> {
     }
 
     /// Applies the action of a step. A lesson waits for a node that its audience has stopped.
-    fn perform(&mut self, action: &'a Action) -> Result<(), LabError> {
+    async fn perform(&mut self, action: &'a Action) -> Result<(), LabError> {
         loop {
             self.activity = Some(Activity::Action(action));
-            match self.run(Operation::Apply(action.clone())) {
+            match self.run(Operation::Apply(action.clone())).await {
                 Err(LabError::NodeDown(node) | LabError::NodeUnresponsive(node))
                     if self.lesson.is_some()
                         && !matches!(action, Action::Stop { .. } | Action::Kill { .. }) =>
                 {
                     self.activity = Some(Activity::Node(node));
-                    self.read_records(f64::INFINITY)?;
+                    self.read_records(f64::INFINITY).await?;
                     while !self.seen.tips.is_up(node) {
-                        self.read_records(f64::INFINITY)?;
+                        self.read_records(f64::INFINITY).await?;
                     }
                 }
                 result => return result,
@@ -311,9 +321,9 @@ impl<'a> Player<'a> {
     }
 
     /// Begins an operation, and reads records until it has taken effect.
-    fn run(&mut self, operation: Operation) -> Result<(), LabError> {
+    async fn run(&mut self, operation: Operation) -> Result<(), LabError> {
         self.backend.begin(operation);
-        while !self.read_records(f64::INFINITY)? {}
+        while !self.read_records(f64::INFINITY).await? {}
         Ok(())
     }
 
@@ -342,7 +352,7 @@ impl<'a> Player<'a> {
 
     /// Shows a caption to the audience, while its claims hold, and waits for Next. A task also ends
     /// when all learners have done it, unless it is the last step, to which more of them can come.
-    fn teach(&mut self, caption: &'a Caption, next: &NextButton) -> Result<(), LabError> {
+    async fn teach(&mut self, caption: &'a Caption, next: &NextButton) -> Result<(), LabError> {
         let scenario = self.scenario;
         let is_last = self.done + 1 == scenario.steps.len();
         let is_ending = is_last && self.ends_with_caption();
@@ -378,14 +388,14 @@ impl<'a> Player<'a> {
             } else if is_last && (holds || !is_ending && lesson.has_reported()) {
                 break;
             }
-            self.read_records(f64::INFINITY)?;
+            self.read_records(f64::INFINITY).await?;
         }
         self.paused += self.backend.now() - before;
         Ok(())
     }
 
     /// Stops the miners and lets the last blocks arrive, so that it is known which are stale.
-    fn finish(&mut self) -> Result<(), LabError> {
+    async fn finish(&mut self) -> Result<(), LabError> {
         // After a lesson the audience keeps a live network.
         if !self.is_headless() && !self.scenario.end.is_set() && self.attackers.is_empty() {
             return Ok(());
@@ -394,14 +404,15 @@ impl<'a> Player<'a> {
             if self.counted_fraction() < 1.0 {
                 self.seen.timed_end = Some(self.backend.now());
             }
-            self.run(Operation::Apply(Action::Mining { on: false }))?;
+            self.run(Operation::Apply(Action::Mining { on: false }))
+                .await?;
         }
-        self.run(Operation::Settle)?;
+        self.run(Operation::Settle).await?;
         if !self.attackers.is_empty() {
             for attacker in &mut self.attackers {
                 attacker.finish(self.backend, &self.seen)?;
             }
-            self.run(Operation::Settle)?;
+            self.run(Operation::Settle).await?;
         }
         Ok(())
     }
@@ -438,7 +449,7 @@ impl<'a> Player<'a> {
 
     /// Waits for `time` and `conditions` or, with `for_end`, only for the end of the run. Returns
     /// false if the run has ended.
-    fn wait(
+    async fn wait(
         &mut self,
         time: f64,
         conditions: &'a [Condition],
@@ -483,7 +494,8 @@ impl<'a> Player<'a> {
             } else {
                 f64::INFINITY
             };
-            self.read_records(ends_at.map_or(deadline, |at| at.min(deadline)))?;
+            self.read_records(ends_at.map_or(deadline, |at| at.min(deadline)))
+                .await?;
         }
     }
 
@@ -504,7 +516,15 @@ impl<'a> Player<'a> {
 
     /// Reads the records that are ready, after waiting for the first one until `deadline` at most.
     /// Returns true if the operation has finished.
-    fn read_records(&mut self, mut deadline: f64) -> Result<bool, LabError> {
+    async fn read_records(&mut self, deadline: f64) -> Result<bool, LabError> {
+        let is_finished = self.read_updates(deadline)?;
+        if !self.is_headless() && self.backend.would_block() {
+            yield_now().await;
+        }
+        Ok(is_finished)
+    }
+
+    fn read_updates(&mut self, mut deadline: f64) -> Result<bool, LabError> {
         if self.lesson.is_some() {
             deadline = deadline.min(self.backend.now() + LESSON_INTERVAL);
         }

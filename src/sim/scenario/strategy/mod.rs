@@ -23,8 +23,10 @@ mod selfish;
 mod tests;
 
 pub use external::Program;
-pub(crate) use external::{Clock, Seat, Session};
+pub(crate) use external::{Clock, Seat};
 pub(crate) use kind::Kind;
 pub(crate) use machine::Strategy;
-pub(crate) use moves::{Cause, Choice, Move, Situation};
+pub(crate) use moves::{Cause, Choice, Move};
 pub(crate) use race::Trial;
+#[cfg(unix)]
+pub(crate) use {external::Session, moves::Situation};

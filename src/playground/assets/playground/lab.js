@@ -1,0 +1,72 @@
+// The playground's lab: the present run, and the one that is about to replace it.
+
+import { addressOf, readAddress } from "./address.js";
+import { Run } from "./run.js";
+import { built_in } from "./simulator.js";
+
+/** @typedef {import("./address.js").Scenario} Scenario */
+
+export class Lab {
+  /** @type {Run | null} */
+  run = null;
+  /** @type {Run | null} */
+  starting = null;
+  /** The scenario that was asked for last, even if it did not start. @type {Scenario | null} */
+  wanted = null;
+  /** Why it did not start. @type {import("./run.js").Failure | null} */
+  refusal = null;
+
+  /** @param {WebAssembly.Module} module @param {() => void} onChange */
+  constructor(module, onChange) {
+    this.module = module;
+    this.onChange = onChange;
+  }
+
+  /** Starts the scenario of the address. */
+  async followAddress() {
+    const scenario = await readAddress(location.hash, built_in).catch((e) => this.#refuse(e));
+    if (scenario) await this.#start(scenario);
+  }
+
+  /**
+   * Starts a scenario, and puts it into the address. Returns false if the earlier run stays.
+   * @param {Scenario} scenario
+   */
+  async open(scenario) {
+    const hash = await addressOf(scenario).catch((error) => this.#refuse(error));
+    if (!hash || !(await this.#start(scenario))) return false;
+    if (hash !== location.hash) history.pushState(null, "", hash);
+    return true;
+  }
+
+  /** @param {string} name */
+  openBuiltIn(name) {
+    return this.open({ name, text: built_in(name) ?? "" });
+  }
+
+  stop() {
+    if (this.starting) this.starting.close();
+    else this.run?.stop();
+  }
+
+  /** @param {Error} error */
+  #refuse({ message }) {
+    this.refusal = { error: message };
+    this.onChange();
+  }
+
+  /** @param {Scenario} scenario */
+  async #start(scenario) {
+    this.starting?.close();
+    const run = new Run(scenario, this.onChange);
+    Object.assign(this, { starting: run, wanted: scenario, refusal: null });
+    this.onChange();
+    const started = await run.send({ type: "start", module: this.module, text: scenario.text });
+    if (this.starting !== run) return false;
+    run.hasCaptions = Boolean(started.hasCaptions);
+    (started.error ? run : this.run)?.close();
+    Object.assign(this, { starting: null }, started.error ? { refusal: run.failure } : { run });
+    this.onChange();
+    return !started.error;
+  }
+}

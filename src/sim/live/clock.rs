@@ -1,0 +1,77 @@
+//! How far the time of a live simulation may have advanced at each moment of real time.
+
+use web_time::Instant;
+
+use crate::model::event::Pace;
+
+/// The real seconds by which a simulation may fall behind and still make up for it. More would let it
+/// race long after a busy moment, and less would count one block on a large network as an overload.
+const MAX_LAG: f64 = 2.0;
+
+pub(super) struct Clock {
+    pace: Pace,
+    /// A moment of real time, and the simulated time that was due then.
+    anchor: (Instant, f64),
+    has_lagged: bool,
+}
+
+impl Clock {
+    /// Lets time pass from the simulated time `reached` at the real time `now`.
+    pub(super) const fn new(pace: Pace, now: Instant, reached: f64) -> Self {
+        Self {
+            pace,
+            anchor: (now, reached),
+            has_lagged: false,
+        }
+    }
+
+    pub(super) const fn pace(&self) -> Pace {
+        self.pace
+    }
+
+    /// Whether the simulation has ever been too slow for this pace.
+    pub(super) const fn has_lagged(&self) -> bool {
+        self.has_lagged
+    }
+
+    /// Returns the simulated time that is due, for a simulation that has `reached` a time.
+    pub(super) fn due(&mut self, now: Instant, reached: f64) -> f64 {
+        let (Pace { speed, paused }, (since, base)) = (self.pace, self.anchor);
+        if paused {
+            return base;
+        }
+        let due = base + speed * now.duration_since(since).as_secs_f64();
+        let most = reached + speed * MAX_LAG;
+        if due > most {
+            (self.anchor, self.has_lagged) = ((now, most), true);
+        }
+        due.min(most)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn time_passes_at_the_speed_and_a_long_lag_is_not_made_up() {
+        let start = Instant::now();
+        let after = |seconds| start + Duration::from_secs(seconds);
+        let (speed, paused) = (60.0, false);
+        let mut clock = Clock::new(Pace { speed, paused }, start, 5.0);
+        assert_eq!(
+            (clock.due(after(1), 5.0), clock.has_lagged()),
+            (65.0, false)
+        );
+        assert_eq!(
+            (clock.due(after(9), 65.0), clock.has_lagged()),
+            (185.0, true)
+        );
+        assert_eq!(clock.due(after(10), 185.0), 245.0);
+        let paused = true;
+        let mut clock = Clock::new(Pace { speed, paused }, start, 5.0);
+        assert_eq!((clock.due(after(9), 5.0), clock.has_lagged()), (5.0, false));
+    }
+}

@@ -1,0 +1,276 @@
+//! Runs a simulator by the real clock, and handles the audience's requests in between.
+
+use std::sync::mpsc::{Receiver, Sender};
+use std::time::Duration;
+
+use quarry_core::primitives::BlockHash;
+use tokio_util::sync::CancellationToken;
+use web_time::Instant;
+
+use super::clock::Clock;
+use super::publisher::Publisher;
+use crate::error::LabError;
+use crate::model::action::{Action, Outcome, Speed};
+use crate::model::backend::{Backend, Operation, Update};
+use crate::model::details::{Details, Query};
+use crate::model::event::{Event, Level, Pace};
+use crate::simulator::Simulator;
+
+/// The real time between two steps of the simulated clock. A request waits at most about this long.
+const TICK: Duration = Duration::from_millis(20);
+/// The records per tick that a page can follow: 10,000 per second. Time slows down beyond them.
+const RECORDS_PER_TICK: usize = 200;
+/// The records that may be logged at once after a quiet second.
+const MAX_BURST: usize = 50 * RECORDS_PER_TICK;
+/// The real time for which an action waits until the nodes have caught up.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Where the response to a request goes. The requester may have left, so sending can fail.
+pub(super) type Reply<T> = Sender<Result<T, LabError>>;
+
+pub(super) enum Request {
+    Apply(Action, Reply<Outcome>),
+    Details(Query, Reply<Details>),
+}
+
+/// An action that has been applied. Its response waits until the log shows its effect.
+struct Applied {
+    outcome: Outcome,
+    reply: Reply<Outcome>,
+    /// Until when it waits for the nodes to catch up, if it does.
+    sync_deadline: Option<Instant>,
+}
+
+/// How the time until the next tick passes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Waiting {
+    Block,
+    /// The caller lets it pass, when [`Backend::would_block`].
+    Yield,
+}
+
+pub(super) struct Pacer<'a> {
+    waiting: Waiting,
+    would_block: bool,
+    simulator: Simulator,
+    publisher: Publisher<'a>,
+    requests: Receiver<Request>,
+    stop: &'a CancellationToken,
+    clock: Clock,
+    /// The simulated time that may be reached before the next tick.
+    due: f64,
+    next_tick: Instant,
+    /// The records that may still be logged before the next tick.
+    budget: usize,
+    applied: Vec<Applied>,
+}
+
+impl<'a> Pacer<'a> {
+    pub(super) fn new(
+        simulator: Simulator,
+        publisher: Publisher<'a>,
+        pace: Pace,
+        requests: Receiver<Request>,
+        stop: &'a CancellationToken,
+        waiting: Waiting,
+    ) -> Self {
+        let now = Instant::now();
+        Self {
+            waiting,
+            would_block: false,
+            simulator,
+            publisher,
+            requests,
+            stop,
+            clock: Clock::new(pace, now, 0.0),
+            due: 0.0,
+            next_tick: now,
+            budget: MAX_BURST,
+            applied: Vec::new(),
+        }
+    }
+
+    /// Lets the simulator run until its next update, at most until `limit`, and logs that update.
+    fn advance(&mut self, limit: f64) -> Result<Update, LabError> {
+        let update = self.simulator.next(limit)?;
+        if let Update::Record(record) | Update::Detail(record) = &update {
+            self.publisher.publish(record, &self.simulator);
+            if record.event == Event::Started {
+                self.restart_clock(self.clock.pace());
+            }
+        }
+        Ok(update)
+    }
+
+    fn restart_clock(&mut self, pace: Pace) {
+        self.clock = Clock::new(pace, Instant::now(), self.simulator.now());
+    }
+
+    /// Responds to earlier actions, waits for the next tick or a request, and sets how far the
+    /// simulator may run then. The simulator must have no update ready.
+    fn tick(&mut self) -> Result<(), LabError> {
+        if self.stop.is_cancelled() {
+            return Err(LabError::Stopping);
+        }
+        let now = Instant::now();
+        self.publisher.tick(now, &self.simulator);
+        self.respond(now);
+        let timeout = self.next_tick.saturating_duration_since(now);
+        self.would_block = self.waiting == Waiting::Yield && !self.would_block;
+        let request = match self.waiting {
+            Waiting::Block => self.requests.recv_timeout(timeout).ok(),
+            Waiting::Yield if self.would_block => return Ok(()),
+            Waiting::Yield => self.requests.try_recv().ok(),
+        };
+        match request {
+            Some(Request::Apply(action, reply)) => self.handle(&action, reply),
+            Some(Request::Details(query, reply)) => {
+                let shown = self.publisher.shown(&self.simulator);
+                let _ = reply.send(self.simulator.details(&query, shown.into_iter()));
+            }
+            None => {}
+        }
+        let (now, reached) = (Instant::now(), self.simulator.now());
+        if now >= self.next_tick {
+            self.next_tick = now + TICK;
+            self.budget = MAX_BURST.min(self.budget + RECORDS_PER_TICK);
+        }
+        let had_lagged = self.clock.has_lagged();
+        self.due = self.clock.due(now, reached);
+        if self.clock.has_lagged() && !had_lagged {
+            let speed = self.clock.pace().speed;
+            let text = format!(
+                "the simulation cannot keep speed {speed}, and runs as fast as it can be computed \
+                 and shown"
+            );
+            self.note(Level::Info, text);
+        }
+        Ok(())
+    }
+
+    /// Applies an action of the user's.
+    fn handle(&mut self, action: &Action, reply: Reply<Outcome>) {
+        let result = match *action {
+            Action::Speed { speed, paused } => Ok(self.set_pace(speed, paused)),
+            _ => self.observe(action, |simulator| simulator.apply(action)),
+        };
+        let outcome = match result {
+            Ok(outcome) => outcome,
+            Err(error) => return drop(reply.send(Err(error))),
+        };
+        let waits = matches!(
+            action,
+            Action::Heal {} | Action::Add {} | Action::Start { .. }
+        );
+        if waits {
+            self.simulator.begin_catch_up();
+        }
+        self.applied.push(Applied {
+            outcome,
+            reply,
+            sync_deadline: waits.then(|| Instant::now() + SYNC_TIMEOUT),
+        });
+    }
+
+    /// Calls `apply`, and makes sure that the nodes that `action` concerns are shown.
+    fn observe<T>(&mut self, action: &Action, apply: impl FnOnce(&mut Simulator) -> T) -> T {
+        let nodes = self.simulator.desired().names.len();
+        self.publisher.before(action, &self.simulator);
+        let result = apply(&mut self.simulator);
+        self.publisher.after(nodes, &self.simulator);
+        result
+    }
+
+    fn set_pace(&mut self, speed: Option<Speed>, paused: Option<bool>) -> Outcome {
+        let old = self.clock.pace();
+        let pace = Pace {
+            speed: speed.map_or(old.speed, |speed| speed.0),
+            paused: paused.unwrap_or(old.paused),
+        };
+        if pace != old {
+            self.restart_clock(pace);
+            self.publisher.set_pace(self.simulator.now(), pace);
+        }
+        Outcome::done(pace.to_string())
+    }
+
+    fn respond(&mut self, now: Instant) {
+        let (has_caught_up, pace) = (self.simulator.has_caught_up(), self.clock.pace());
+        let is_done = |applied: &mut Applied| {
+            has_caught_up || pace.paused || applied.sync_deadline.is_none_or(|at| at <= now)
+        };
+        for mut applied in self.applied.extract_if(.., is_done) {
+            if applied.sync_deadline.is_some() && !has_caught_up {
+                applied.outcome.done += if pace.paused {
+                    "; the nodes will catch up when time runs again"
+                } else {
+                    "; the nodes are still catching up"
+                };
+            }
+            self.publisher.take_census(&self.simulator);
+            let _ = applied.reply.send(Ok(applied.outcome));
+        }
+    }
+}
+
+impl Backend for Pacer<'_> {
+    fn now(&self) -> f64 {
+        self.simulator.now()
+    }
+
+    fn next(&mut self, deadline: f64) -> Result<Update, LabError> {
+        let ready = self.advance(f64::NEG_INFINITY)?;
+        if !matches!(ready, Update::Idle) || deadline <= self.now() {
+            return Ok(ready);
+        }
+        self.budget = self.budget.saturating_sub(self.publisher.take_count());
+        if self.now() >= self.due || self.budget == 0 || Instant::now() >= self.next_tick {
+            self.tick()?;
+        }
+        let limit = if self.budget == 0 || self.would_block {
+            0.0
+        } else {
+            self.due
+        };
+        self.advance(deadline.min(limit))
+    }
+
+    fn would_block(&self) -> bool {
+        self.would_block
+    }
+
+    fn begin(&mut self, operation: Operation) {
+        match operation.clone() {
+            Operation::Apply(action) => self.observe(&action, |own| own.begin(operation)),
+            Operation::Settle => self.simulator.begin(operation),
+        }
+    }
+
+    fn carry(&mut self, block: BlockHash, from: usize, to: usize) -> Result<(), LabError> {
+        self.simulator.carry(block, from, to)
+    }
+
+    fn tie(&mut self, block: BlockHash, rival: BlockHash) {
+        self.simulator.tie(block, rival);
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.simulator.is_stopping()
+    }
+
+    fn emit(&mut self, event: Event) {
+        self.simulator.emit(event);
+    }
+
+    fn follow_arrivals(&mut self, is_wanted: bool) {
+        self.simulator.follow_arrivals(is_wanted);
+    }
+
+    fn follow_balances(&mut self) {
+        self.simulator.follow_balances();
+    }
+
+    fn busy_until(&self) -> f64 {
+        self.simulator.busy_until()
+    }
+}

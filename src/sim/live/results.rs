@@ -1,0 +1,25 @@
+//! Tells an audience how a scenario has ended.
+
+use crate::model::event::Level;
+use crate::model::log::Log;
+use crate::report::analysis::Analysis;
+use crate::scenario::Scenario;
+use crate::scenario::player::Played;
+
+/// Logs the results of a scenario as notes. The player has logged a failure, after which the lab
+/// itself can go on.
+pub fn log_results(log: &Log, scenario: &Scenario, played: &Played) {
+    if played.result.is_err() {
+        return;
+    }
+    for check in played.checks.iter().filter(|check| !check.passed) {
+        log.note(Level::Warning, format!("assertion failed: {check}"));
+    }
+    let analysis = Analysis::new(scenario, &played.seen);
+    if let Some(result) = analysis.headline().filter(|found| found.theory.is_some()) {
+        log.note(Level::Info, result.to_string());
+    }
+    if scenario.has_end() {
+        log.note(Level::Info, "the scenario has ended, and mining is paused");
+    }
+}

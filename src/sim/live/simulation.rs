@@ -1,0 +1,226 @@
+//! A simulation as a live network. One thread runs it, and the others send it requests.
+
+use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::sync::mpsc::{Receiver, Sender, channel};
+
+use quarry_core::util::sync::lock;
+use tokio_util::sync::CancellationToken;
+
+use super::pacer::{Pacer, Reply, Request, Waiting};
+use super::publisher::Publisher;
+use super::results::log_results;
+use super::sample::Sample;
+use crate::error::LabError;
+use crate::model::action::{Action, Outcome};
+use crate::model::backend::{Backend, LiveNetwork};
+use crate::model::config::{BackendKind, LabConfig};
+use crate::model::details::{Details, Query};
+use crate::model::event::{NodeState, Pace};
+use crate::model::limits::check_action;
+use crate::model::log::Log;
+use crate::model::observed::{ObservedNode, ObservedState};
+use crate::model::polling::{complete, yield_now};
+use crate::model::status::{NodeStatus, SimulationStatus, Status};
+use crate::scenario::Scenario;
+use crate::scenario::next_button::NextButton;
+use crate::scenario::player::{Mode, play_yielding};
+use crate::simulator::{Options, SAMPLED_ARRIVALS, Shortcuts, Simulator};
+
+/// A live simulation has no planned end. A block's number has 32 bits.
+const MAX_BLOCKS: u64 = 4_000_000_000;
+
+/// Where the response to a request will arrive. It closes without one if the simulation stops.
+pub type Response<T> = Receiver<Result<T, LabError>>;
+
+pub struct Simulation {
+    config: LabConfig,
+    /// The speed at the start.
+    speed: f64,
+    log: Log,
+    stop: CancellationToken,
+    /// The dashboard and the keyboard limit how many requests can wait.
+    requests: Sender<Request>,
+    /// Until [`Self::run`] takes it.
+    inbox: Mutex<Option<Receiver<Request>>>,
+}
+
+impl Simulation {
+    /// Returns the simulation that follows this one, at the present speed.
+    pub fn successor(&self, config: LabConfig, stop: CancellationToken) -> Self {
+        let speed = self.log.observed(|observed| self.pace(observed).speed);
+        Self::new(config, speed, stop)
+    }
+
+    pub fn new(config: LabConfig, speed: f64, stop: CancellationToken) -> Self {
+        let (requests, inbox) = channel();
+        Self {
+            config,
+            speed,
+            log: Log::in_simulated_time(),
+            stop,
+            requests,
+            inbox: Mutex::new(Some(inbox)),
+        }
+    }
+
+    fn pace(&self, observed: &ObservedState) -> Pace {
+        let (speed, paused) = (self.speed, false);
+        observed.pace.unwrap_or(Pace { speed, paused })
+    }
+
+    /// Plays the scenario if there is one, and then runs the network until the lab stops.
+    pub fn run(&self, scenario: Option<&Scenario>, next: &NextButton) -> Result<(), LabError> {
+        complete(self.drive(scenario, next, Waiting::Block))
+    }
+
+    /// The same without blocking. It must be polled about every 20 ms, and after each request.
+    pub async fn run_yielding(
+        &self,
+        scenario: &Scenario,
+        next: &NextButton,
+    ) -> Result<(), LabError> {
+        self.drive(Some(scenario), next, Waiting::Yield).await
+    }
+
+    async fn drive(
+        &self,
+        scenario: Option<&Scenario>,
+        next: &NextButton,
+        waiting: Waiting,
+    ) -> Result<(), LabError> {
+        let inbox = lock(&self.inbox).take().ok_or(LabError::Stopping)?;
+        let attackers = scenario.map(Scenario::attacker_nodes).unwrap_or_default();
+        let options = Options {
+            expected_blocks: scenario.map_or(MAX_BLOCKS, Scenario::expected_blocks),
+            sampled_arrivals: SAMPLED_ARRIVALS,
+            max_blocks: MAX_BLOCKS,
+            attackers: attackers.clone(),
+            writes_records: true,
+            shortcuts: Shortcuts::ALL,
+            finds: None,
+            stop: self.stop.clone(),
+        };
+        let simulator = Simulator::new(&self.config, options)?;
+        let sample = Sample::choose(&self.config, &attackers, &simulator);
+        let pace = self.log.observed(|observed| self.pace(observed));
+        let publisher = Publisher::new(&self.log, &self.config.groups, sample, pace);
+        let mut pacer = Pacer::new(simulator, publisher, pace, inbox, &self.stop, waiting);
+        if let Some(scenario) = scenario {
+            let played = play_yielding(scenario, &mut pacer, Mode::Audience(next)).await;
+            log_results(&self.log, scenario, &played);
+        }
+        loop {
+            match pacer.next(f64::INFINITY) {
+                Ok(_) if pacer.would_block() => yield_now().await,
+                Ok(_) => {}
+                Err(LabError::Stopping) => return Ok(()),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    fn request<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Response<T> {
+        let (reply, response) = channel();
+        // A failure drops the request, which closes the response.
+        let _ = self.requests.send(request(reply));
+        response
+    }
+
+    /// Requests an action on the network, without waiting for it.
+    pub fn request_action(&self, action: Action) -> Result<Response<Outcome>, LabError> {
+        check_action(&action, BackendKind::Simulator)?;
+        Ok(self.request(|reply| Request::Apply(action, reply)))
+    }
+
+    pub fn request_details(&self, query: Query) -> Response<Details> {
+        self.request(|reply| Request::Details(query, reply))
+    }
+}
+
+fn wait_for<T>(response: &Response<T>) -> Result<T, LabError> {
+    response.recv().map_err(|_| LabError::Stopping)?
+}
+
+fn node_status(number: usize, node: &ObservedNode, shares: &[f64]) -> NodeStatus {
+    NodeStatus {
+        node: number,
+        name: node.name.clone(),
+        up: node.state == NodeState::Up,
+        state: node.state,
+        reason: None,
+        height: node.height,
+        tip: node.tip,
+        peers: Vec::from_iter(node.peers.iter().copied()),
+        hash_share: shares.get(number - 1).copied().unwrap_or(0.0),
+        blocks_found: node.blocks_found,
+        color: node.color.to_owned(),
+        datadir: None,
+        pid: None,
+        rpc: None,
+        explorer: None,
+        clock_offset: None,
+    }
+}
+
+impl LiveNetwork for Simulation {
+    fn log(&self) -> &Log {
+        &self.log
+    }
+
+    fn stop_token(&self) -> &CancellationToken {
+        &self.stop
+    }
+
+    fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
+        match action {
+            // A session that plays a scenario handles these two itself.
+            Action::Next {} => Err(LabError::no_lesson_waiting()),
+            Action::Restart {} => Err(LabError::no_lesson_to_restart()),
+            Action::Down {} => {
+                self.stop.cancel();
+                Ok(Outcome::done("the simulation has stopped"))
+            }
+            _ => wait_for(&self.request_action(action.clone())?),
+        }
+    }
+
+    fn status(&self, dashboard: &str) -> Status {
+        self.log.observed(|observed| {
+            let Pace { speed, paused } = self.pace(observed);
+            // The nodes outside a sample have had no record.
+            let nodes = (1..).zip(&observed.nodes);
+            let nodes = nodes.filter(|(_, node)| node.state != NodeState::Starting);
+            Status {
+                dashboard: dashboard.to_owned(),
+                ready: observed.started,
+                attached: false,
+                chain: self.config.chain.name.clone(),
+                block_time: self.config.interval().map(|time| time.as_secs_f64()),
+                mining: observed.mining,
+                traffic: observed.traffic,
+                partition: observed.groups.clone(),
+                nodes: Vec::from_iter(
+                    nodes.map(|(number, node)| node_status(number, node, &observed.shares)),
+                ),
+                simulation: Some(SimulationStatus {
+                    time: self.log.now(),
+                    speed,
+                    paused,
+                    census: observed.census.clone(),
+                }),
+                class: None,
+            }
+        })
+    }
+
+    fn details(&self, query: &Query) -> Result<Details, LabError> {
+        wait_for(&self.request_details(query.clone()))
+    }
+
+    fn explorer(&self, _node: usize) -> Result<SocketAddr, LabError> {
+        Err(LabError::invalid(
+            "a simulated node has no explorer; start the network without --simulate",
+        ))
+    }
+}

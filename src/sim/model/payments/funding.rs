@@ -1,0 +1,47 @@
+//! Selects the coins of a payment.
+
+use quarry_core::primitives::{Amount, PubkeyHash, Transaction};
+
+use super::transaction::{Utxo, size, total, unsigned};
+
+/// Fee rate of a payment in satoshis per byte. A double spend pays twice its rival's fee, which
+/// lets it replace the rival in a mempool.
+const FEE_RATE: u64 = 2;
+
+/// The coins and the fee of a payment.
+#[derive(Debug, Clone)]
+pub struct Funding {
+    pub inputs: Vec<Utxo>,
+    pub fee: u64,
+}
+
+impl Funding {
+    /// Selects the largest of `utxos`. If they do not suffice, returns their total instead.
+    /// Without `fee`, the fee follows from the size.
+    pub fn select(
+        mut utxos: Vec<Utxo>,
+        amount: Amount,
+        fee: Option<Amount>,
+    ) -> Result<Self, Amount> {
+        let fee = fee.map(Amount::units);
+        utxos.sort_by_key(|utxo| utxo.amount);
+        let mut inputs = Vec::new();
+        while let Some(utxo) = utxos.pop() {
+            inputs.push(utxo);
+            // The network's minimum fee is zero, so a node can pay all that it has.
+            if let Some(left) = total(&inputs).checked_sub(amount.units())
+                && left >= fee.unwrap_or(0)
+            {
+                let fee = fee.unwrap_or_else(|| left.min(FEE_RATE * size(inputs.len(), 2)));
+                return Ok(Self { inputs, fee });
+            }
+        }
+        Err(Amount::from_units(total(&inputs)).unwrap_or(Amount::MAX))
+    }
+
+    /// Returns the unsigned transaction. The change returns to `from`.
+    pub fn transaction(&self, [from, to]: [PubkeyHash; 2], amount: Amount) -> Transaction {
+        let change = total(&self.inputs) - amount.units() - self.fee;
+        unsigned(&self.inputs, &[(to, amount.units()), (from, change)])
+    }
+}

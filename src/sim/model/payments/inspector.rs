@@ -1,0 +1,377 @@
+//! The actions `inspect` and `tamper`, which show a payment in full and submit falsified copies of it.
+
+use std::collections::BTreeMap;
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::{
+    Address, SIGHASH_ALL, SecretKey, parse_script_sig, signature_hash, verify,
+};
+use quarry_core::primitives::{
+    Amount, Block, Decode, Encode, PubkeyHash, Script, Target, Transaction, Txid, sha256,
+};
+use tokio_util::sync::CancellationToken;
+
+use super::history::{History, Made};
+use super::transaction::{total, unsigned};
+use crate::error::LabError;
+use crate::model::action::Outcome;
+use crate::model::event::Event;
+use crate::model::inspection::{
+    FollowingBlock, Forgery, InspectedBlock, Inspection, ListedPayment, NodeResponse,
+    SignatureCheck,
+};
+
+/// What a falsified transaction adds to the fee, in satoshis per input. A node that has the original
+/// would otherwise reject the copy for its fee, without looking at its signature.
+const REPLACEMENT_FEE: u64 = 1_000;
+/// Maximum hashes for mining a block: about a minute of one core.
+const MAX_ATTEMPTS: u32 = 200_000_000;
+/// The number of later blocks that an inspection describes. More do not fit on a projector.
+const FOLLOWING: usize = 2;
+
+/// BIP22's response to a block that is stored on a side branch.
+pub const SIDE_BRANCH: &str = "inconclusive";
+
+/// A real or a simulated node.
+pub trait InspectedNode {
+    fn number(&self) -> usize;
+
+    /// Returns the height of the block of its chain that contains a transaction, and at most `count`
+    /// blocks from that one on.
+    fn blocks_from(&self, txid: Txid, count: usize) -> Option<(u32, Vec<Block>)>;
+
+    /// Returns the reject reason, if there is one.
+    fn submit_transaction(&self, tx: &Transaction) -> Result<Option<String>, LabError>;
+
+    /// Returns the response of `submitblock`.
+    fn submit_block(&self, block: &Block) -> Result<Option<String>, LabError>;
+}
+
+/// A block, and where a payment is in it.
+struct Containing {
+    block: Block,
+    height: u32,
+    index: usize,
+    attempts: Option<u64>,
+    payments: Vec<ListedPayment>,
+    following: Vec<FollowingBlock>,
+}
+
+/// A payment of the lab, as it was made.
+pub struct Inspector<'a> {
+    spec: &'a ChainSpec,
+    stop: &'a CancellationToken,
+    /// The sender, the recipient and the amount of each recent payment.
+    known: BTreeMap<Txid, (usize, usize, Amount)>,
+    made: Made,
+    tx: Transaction,
+    /// The owner of the first coin that it spends.
+    owner: PubkeyHash,
+}
+
+fn decode<T: Decode>(hex: &str) -> Result<T, LabError> {
+    let bytes = hex::decode(hex).map_err(|error| LabError::invalid(error.to_string()))?;
+    T::from_bytes(&bytes).map_err(|error| LabError::invalid(error.to_string()))
+}
+
+fn target(block: &Block) -> Result<Target, LabError> {
+    let target = block.header.bits.to_target();
+    target.map_err(|error| LabError::invalid(error.to_string()))
+}
+
+fn not_p2pkh() -> LabError {
+    LabError::invalid("the payment is not a P2PKH transaction")
+}
+
+impl<'a> Inspector<'a> {
+    pub fn new(
+        spec: &'a ChainSpec,
+        stop: &'a CancellationToken,
+        history: &History,
+        payment: &str,
+    ) -> Result<Self, LabError> {
+        let made = history.find(payment)?.clone();
+        let script = hex::decode(&made.funding.inputs[0].script).unwrap_or_default();
+        Ok(Self {
+            spec,
+            stop,
+            known: history
+                .iter()
+                .map(|made| (made.txid, (made.sender, made.recipient, made.amount)))
+                .collect(),
+            tx: decode(&made.hex)?,
+            owner: Script::from(script).as_p2pkh().ok_or_else(not_p2pkh)?,
+            made,
+        })
+    }
+
+    /// Describes the original payment, with its block at the first of `nodes` that has one.
+    pub fn inspect(
+        &self,
+        mut nodes: impl Iterator<Item = impl InspectedNode>,
+    ) -> Result<(Outcome, Vec<Event>), LabError> {
+        let block = nodes.find_map(|node| self.block_at(&node));
+        let outcome = Outcome {
+            txid: Some(self.made.txid),
+            ..Outcome::done("the dashboard shows the payment")
+        };
+        Ok((
+            outcome,
+            vec![self.event(None, &self.tx, block.as_ref(), None)?],
+        ))
+    }
+
+    /// Submits a falsified copy to `node`, and describes the original and the copy.
+    pub fn tamper(
+        &self,
+        what: Forgery,
+        amount: Amount,
+        node: &dyn InspectedNode,
+    ) -> Result<(Outcome, Vec<Event>), LabError> {
+        if what != Forgery::Key && self.tx.outputs[0].value == amount.into() {
+            return Err(LabError::invalid(format!(
+                "the payment's amount is {amount} already; choose another"
+            )));
+        }
+        let original = self.block_at(node);
+        let (tx, block, reason) = match what {
+            Forgery::Amount | Forgery::Key => {
+                let tx = self.falsified_transaction(what, amount)?;
+                let reason = node.submit_transaction(&tx)?;
+                (tx, None, reason)
+            }
+            Forgery::Block | Forgery::MinedBlock => {
+                let original = original.as_ref().ok_or_else(|| {
+                    LabError::invalid(format!(
+                        "the payment is in no block of node {}; mine one first",
+                        node.number()
+                    ))
+                })?;
+                let copy = self.falsified_block(original, what, amount)?;
+                let reason = node.submit_block(&copy.block)?;
+                let tx = copy.block.transactions[copy.index].clone();
+                (tx, Some(copy), reason)
+            }
+        };
+        let response = NodeResponse {
+            node: node.number(),
+            accepted: matches!(reason.as_deref(), None | Some(SIDE_BRANCH | "duplicate")),
+            reason,
+        };
+        let done = match (response.accepted, &response.reason) {
+            (false, Some(reason)) => format!("node {} rejects the copy: {reason}", node.number()),
+            (_, Some(_)) => format!("node {} stores the copy on a side branch", node.number()),
+            (_, None) => format!("node {} accepts the copy", node.number()),
+        };
+        let original = self.event(None, &self.tx, original.as_ref(), None)?;
+        let copy = self.event(Some(what), &tx, block.as_ref(), Some(response))?;
+        Ok((Outcome::done(done), vec![original, copy]))
+    }
+
+    /// Returns the block of a node's chain that contains the payment.
+    fn block_at(&self, node: &dyn InspectedNode) -> Option<Containing> {
+        let txid = self.made.txid;
+        let (height, blocks) = node.blocks_from(txid, 1 + FOLLOWING)?;
+        let mut chain = blocks.into_iter();
+        let block = chain.next()?;
+        let following = chain
+            .zip(height + 1..)
+            .map(|(block, height)| FollowingBlock {
+                hash: block.hash(),
+                height,
+                header: hex::encode(block.header.to_array()),
+                payments: self.payments_in(&block),
+            });
+        Some(Containing {
+            index: block.transactions.iter().position(|tx| tx.txid() == txid)?,
+            payments: self.payments_in(&block),
+            following: following.collect(),
+            block,
+            height,
+            attempts: None,
+        })
+    }
+
+    fn payments_in(&self, block: &Block) -> Vec<ListedPayment> {
+        let list = |txid| {
+            let &(from, to, amount) = self.known.get(&txid)?;
+            Some(ListedPayment {
+                txid,
+                from,
+                to,
+                amount: amount.to_decimal_string8(),
+            })
+        };
+        block
+            .transactions
+            .iter()
+            .map(Transaction::txid)
+            .filter_map(list)
+            .collect()
+    }
+
+    fn falsified_transaction(
+        &self,
+        what: Forgery,
+        amount: Amount,
+    ) -> Result<Transaction, LabError> {
+        let (coins, fee) = (&self.made.funding.inputs, self.made.funding.fee);
+        let cost = amount.units() + fee + REPLACEMENT_FEE * coins.len() as u64;
+        let change = (total(coins).checked_sub(cost)).ok_or_else(|| {
+            LabError::invalid(format!(
+                "the coins of that payment do not cover {amount} and a fee; choose a smaller amount"
+            ))
+        })?;
+        let recipient = self.tx.outputs[0].script_pubkey.as_p2pkh();
+        let recipient = recipient.ok_or_else(not_p2pkh)?;
+        let mut tx = unsigned(coins, &[(recipient, amount.units()), (self.owner, change)]);
+        let key = SecretKey::from_bytes(&sha256(b"Quarry lab forger"));
+        let key = key.expect("this hash is below the group order");
+        for (index, original) in self.tx.inputs.iter().enumerate() {
+            tx.inputs[index].script_sig = match what {
+                Forgery::Key => self.forged_script(&tx, index, &key),
+                _ => original.script_sig.clone(),
+            };
+        }
+        Ok(tx)
+    }
+
+    /// Signs what the owner would sign, so that nothing is wrong but the key.
+    fn forged_script(&self, tx: &Transaction, input: usize, key: &SecretKey) -> Script {
+        let digest = signature_hash(tx, input, &Script::p2pkh(&self.owner));
+        let signature = [key.sign(&digest).to_der(), vec![SIGHASH_ALL]].concat();
+        let push = |data: &[u8]| [&[data.len() as u8], data].concat();
+        Script::from([push(&signature), push(&key.public_key().to_bytes())].concat())
+    }
+
+    fn falsified_block(
+        &self,
+        original: &Containing,
+        what: Forgery,
+        amount: Amount,
+    ) -> Result<Containing, LabError> {
+        let mut block = original.block.clone();
+        block.transactions[original.index].outputs[0].value = amount.into();
+        block.header.merkle_root = block.compute_merkle_root().0;
+        let attempts = (what == Forgery::MinedBlock).then(|| solve(&mut block, self.stop));
+        let mut payments = original.payments.clone();
+        for payment in payments
+            .iter_mut()
+            .filter(|payment| payment.txid == self.made.txid)
+        {
+            payment.amount = amount.to_decimal_string8();
+        }
+        Ok(Containing {
+            block,
+            payments,
+            following: Vec::new(),
+            attempts: attempts.transpose()?,
+            ..*original
+        })
+    }
+
+    fn check_signature(&self, tx: &Transaction) -> Result<SignatureCheck, LabError> {
+        let parsed = parse_script_sig(&tx.inputs[0].script_sig);
+        let (signature, key) = parsed.map_err(|_| not_p2pkh())?;
+        let digest = signature_hash(tx, 0, &Script::p2pkh(&self.owner));
+        let version = self.spec.address_version;
+        Ok(SignatureCheck {
+            owner: Address::new(self.owner, version).to_string(),
+            public_key: hex::encode(key.to_bytes()),
+            key_address: Address::new(key.pubkey_hash(), version).to_string(),
+            digest: hex::encode(digest),
+            signature: hex::encode(signature.to_der()),
+            key_matches: key.pubkey_hash() == self.owner,
+            verifies: verify(&key, &digest, &signature),
+        })
+    }
+
+    fn event(
+        &self,
+        kind: Option<Forgery>,
+        tx: &Transaction,
+        block: Option<&Containing>,
+        response: Option<NodeResponse>,
+    ) -> Result<Event, LabError> {
+        let inspection = Inspection {
+            kind,
+            block: block.map(describe).transpose()?,
+            response,
+            ..self.describe_version(tx)?
+        };
+        Ok(Event::Inspection(Box::new(inspection)))
+    }
+
+    /// Describes the original payment without its block.
+    pub fn describe(&self) -> Result<Inspection, LabError> {
+        self.describe_version(&self.tx)
+    }
+
+    fn describe_version(&self, tx: &Transaction) -> Result<Inspection, LabError> {
+        let (bytes, coins) = (tx.to_bytes(), &self.made.funding.inputs);
+        let outputs: usize = tx
+            .outputs
+            .iter()
+            .map(|output| output.to_bytes().len())
+            .sum();
+        let amounts: Vec<_> = tx
+            .outputs
+            .iter()
+            .map(|output| output.value.check().unwrap_or(Amount::MAX))
+            .collect();
+        let fee = total(coins).checked_sub(amounts.iter().map(|amount| amount.units()).sum());
+        Ok(Inspection {
+            kind: None,
+            payment: self.made.txid,
+            from: self.made.sender,
+            to: self.made.recipient,
+            txid: tx.txid(),
+            amount: amounts[0].to_decimal_string8(),
+            // Only the lock time follows the outputs.
+            amount_offset: bytes.len() - outputs - size_of::<u32>(),
+            transaction: hex::encode(bytes),
+            coins: coins
+                .iter()
+                .map(|coin| coin.amount.to_decimal_string8())
+                .collect(),
+            change: amounts.get(1).map(|change| change.to_decimal_string8()),
+            fee: fee.and_then(|units| Some(Amount::from_units(units).ok()?.to_decimal_string8())),
+            signature: self.check_signature(tx)?,
+            block: None,
+            response: None,
+        })
+    }
+}
+
+/// Finds a nonce for a block, and returns the number of hashes that this took.
+pub(crate) fn solve(block: &mut Block, stop: &CancellationToken) -> Result<u64, LabError> {
+    let target = target(block)?;
+    for nonce in 0..MAX_ATTEMPTS {
+        if nonce % (1 << 16) == 0 && stop.is_cancelled() {
+            return Err(LabError::Stopping);
+        }
+        block.header.nonce = nonce;
+        if target.is_met_by(&block.hash()) {
+            return Ok(u64::from(nonce) + 1);
+        }
+    }
+    Err(LabError::invalid(
+        "this chain's difficulty is too high to mine the block again",
+    ))
+}
+
+fn describe(containing: &Containing) -> Result<InspectedBlock, LabError> {
+    let (block, target) = (&containing.block, target(&containing.block)?);
+    Ok(InspectedBlock {
+        hash: block.hash(),
+        height: containing.height,
+        header: hex::encode(block.header.to_array()),
+        txids: block.transactions.iter().map(Transaction::txid).collect(),
+        index: containing.index,
+        target: hex::encode(target.to_be_bytes()),
+        meets_target: target.is_met_by(&block.hash()),
+        attempts: containing.attempts,
+        payments: containing.payments.clone(),
+        following: containing.following.clone(),
+    })
+}

@@ -1,0 +1,12 @@
+//! The transactions of `pay`, `inspect` and `tamper`, which real and simulated nodes share.
+
+mod funding;
+mod history;
+mod inspector;
+mod transaction;
+
+pub use funding::Funding;
+pub use history::{History, Made, with_fee};
+pub(crate) use inspector::solve;
+pub use inspector::{InspectedNode, Inspector, SIDE_BRANCH};
+pub use transaction::{Utxo, size, total, unsigned};

@@ -1,0 +1,260 @@
+//! Signs the payments and mines the blocks of a simulation.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use quarry_core::consensus::{
+    BLOCK_VERSION, ChainSpec, RuleError, SpendContext, check_transaction_inputs, height_push,
+};
+use quarry_core::keys::{Address, sign_input};
+use quarry_core::primitives::{
+    Amount, Block, BlockHeader, Coin, Encode, OutPoint, SEQUENCE_FINAL, Script, Transaction, TxIn,
+    TxOut, UncheckedAmount, UtxoView, coins_of,
+};
+use tokio_util::sync::CancellationToken;
+
+use super::super::network::Network;
+use super::super::payments::{Payments, Terms};
+use super::wallets::{Origin, Wallets};
+use crate::error::LabError;
+use crate::model::config::LabConfig;
+use crate::model::event::Output;
+use crate::model::payments::{Funding, History, Inspector, Made, Utxo, solve};
+use crate::model::tree::Tree;
+use crate::model::window::BlockId;
+
+/// Each block takes 65,537 hashes on average, and all stay in memory.
+const MAX_BLOCKS: usize = 10_000;
+/// The bytes by which a block's number of transactions can grow.
+const COUNT_RESERVE: usize = 2;
+
+/// The coins that the next block of a chain can spend.
+pub(super) struct Coins {
+    unspent: BTreeMap<OutPoint, Coin>,
+    /// That of the next block.
+    height: u32,
+}
+
+impl UtxoView for Coins {
+    fn coin(&self, outpoint: &OutPoint) -> Option<Coin> {
+        self.unspent.get(outpoint).copied()
+    }
+}
+
+impl Coins {
+    pub(super) fn add_unconfirmed(&mut self, tx: &Transaction) {
+        self.unspent
+            .extend(coins_of(tx, tx.txid(), self.height, tx.is_coinbase()));
+    }
+
+    fn apply(&mut self, tx: &Transaction) {
+        for input in &tx.inputs {
+            self.unspent.remove(&input.previous_output);
+        }
+        self.add_unconfirmed(tx);
+    }
+
+    /// Returns the coins that a transaction spends, if it may. The lab's transactions have no lock times.
+    pub(super) fn check(&self, spec: &ChainSpec, tx: &Transaction) -> Result<Vec<Coin>, RuleError> {
+        let context = SpendContext {
+            height: self.height,
+            median_time_past: 0,
+            median_time_at: &|_| 0,
+        };
+        check_transaction_inputs(spec, tx, &context, self).map(|(_, spent)| spent)
+    }
+}
+
+pub(in crate::simulator) struct Ledger {
+    pub(super) spec: ChainSpec,
+    stop: CancellationToken,
+    wallets: Wallets,
+    pub(in crate::simulator) history: History,
+    /// By their numbers.
+    pub(in crate::simulator) blocks: Vec<Block>,
+    /// By their numbers, each with its fee in satoshis.
+    pub(in crate::simulator) payments: Vec<(Transaction, u64)>,
+}
+
+impl Ledger {
+    pub(in crate::simulator) fn new(config: &LabConfig, stop: CancellationToken) -> Self {
+        Self {
+            spec: config.chain.clone(),
+            stop,
+            wallets: Wallets::new(config.seed),
+            history: History::default(),
+            blocks: vec![config.chain.genesis_block()],
+            payments: Vec::new(),
+        }
+    }
+
+    pub(in crate::simulator) fn inspector(&self, payment: &str) -> Result<Inspector<'_>, LabError> {
+        Inspector::new(&self.spec, &self.stop, &self.history, payment)
+    }
+
+    pub(in crate::simulator) fn spendable(
+        &self,
+        network: &Network,
+        node: usize,
+    ) -> impl Iterator<Item = &Utxo> {
+        self.wallets
+            .spendable(network, node, self.spec.wallet_maturity())
+    }
+
+    pub(in crate::simulator) fn outputs(&self, tx: &Transaction) -> Vec<Output> {
+        let output = |(_, coin): (_, Coin)| Output {
+            address: Some(Address::new(coin.pubkey_hash, self.spec.address_version).to_string()),
+            amount: coin.value.to_decimal_string8(),
+            node: self.wallets.owner(coin.pubkey_hash).map(|node| node + 1),
+        };
+        coins_of(tx, tx.txid(), 0, tx.is_coinbase())
+            .map(output)
+            .collect()
+    }
+
+    /// Gives `terms` the fee, the parents and the rivals that follow from their coins.
+    pub(in crate::simulator) fn complete_terms(
+        &self,
+        terms: &mut Terms,
+        funding: &Funding,
+        payments: &Payments,
+    ) {
+        terms.fee = funding.fee;
+        for input in &funding.inputs {
+            let coin = self.wallets.coin(terms.from, input.outpoint);
+            match coin.origin {
+                Origin::Payment(parent) => terms.parents.push(parent),
+                Origin::Reward(block) => terms.rewards.push(block),
+            }
+            if let Some(rival) = coin.spenders.first() {
+                terms.coin = terms.coin.min(payments.all[*rival].terms.coin);
+            }
+        }
+    }
+
+    /// Signs a payment, and returns its number. That is an earlier one if the transaction is the same.
+    pub(in crate::simulator) fn sign(
+        &mut self,
+        terms: &Terms,
+        funding: Funding,
+        amount: Amount,
+    ) -> usize {
+        let addresses = [terms.from, terms.to].map(|node| self.wallets.address(node));
+        let mut tx = funding.transaction(addresses, amount);
+        for input in 0..tx.inputs.len() {
+            sign_input(&mut tx, input, &self.wallets.key(terms.from));
+        }
+        self.history.add(Made {
+            txid: tx.txid(),
+            label: terms.label.clone(),
+            sender: terms.from + 1,
+            recipient: terms.to + 1,
+            amount,
+            funding,
+            hex: hex::encode(tx.to_bytes()),
+        });
+        let earlier = self.payments.iter().position(|(other, _)| *other == tx);
+        earlier.unwrap_or_else(|| {
+            let number = self.payments.len();
+            self.wallets.spend(terms.from, &tx, number);
+            self.wallets.receive(&tx, Origin::Payment(number));
+            self.payments.push((tx, terms.fee));
+            number
+        })
+    }
+
+    pub(super) fn coins_after(&self, tree: &Tree, tip: BlockId) -> Coins {
+        let mut coins = Coins {
+            unspent: BTreeMap::new(),
+            height: 0,
+        };
+        for block in tree.chain(tip).collect::<Vec<_>>().into_iter().rev() {
+            self.blocks[block]
+                .transactions
+                .iter()
+                .for_each(|tx| coins.apply(tx));
+            coins.height += 1;
+        }
+        coins
+    }
+
+    /// Chooses the valid payments with the highest fee rates that fit into `space` bytes.
+    fn select(&self, mut coins: Coins, mut waiting: Vec<usize>, mut space: usize) -> Vec<usize> {
+        waiting.sort_by_cached_key(|number| {
+            let (tx, fee) = &self.payments[*number];
+            Reverse((u128::from(*fee) << 32) / tx.encoded_len() as u128)
+        });
+        let mut chosen = Vec::new();
+        while let Some(best) = waiting.iter().position(|number| {
+            let (tx, _) = &self.payments[*number];
+            tx.encoded_len() <= space && coins.check(&self.spec, tx).is_ok()
+        }) {
+            let (tx, _) = &self.payments[waiting[best]];
+            coins.apply(tx);
+            space -= tx.encoded_len();
+            chosen.push(waiting.remove(best));
+        }
+        chosen
+    }
+
+    /// Mines the next block. `payments` are the miner's mempool, and afterwards those in the block.
+    #[cold]
+    pub(in crate::simulator) fn mine(
+        &mut self,
+        tree: &Tree,
+        parent: BlockId,
+        miner: usize,
+        payments: &mut Vec<usize>,
+    ) -> Result<&Block, LabError> {
+        let (number, height) = (self.blocks.len(), tree.height(parent) + 1);
+        if number > MAX_BLOCKS {
+            return Err(LabError::invalid(format!(
+                "a simulation with `fee`, `inspect` or `tamper` can have at most {MAX_BLOCKS} blocks"
+            )));
+        }
+        let previous = self.blocks[parent].header;
+        let mut block = Block {
+            header: BlockHeader {
+                version: BLOCK_VERSION,
+                prev_block: previous.hash(),
+                // With the simulated time, a lesson's hashes would depend on when its audience clicks.
+                time: previous.time + self.spec.target_spacing,
+                ..previous
+            },
+            transactions: vec![self.coinbase(miner, height)],
+        };
+        if !payments.is_empty() {
+            let space = (self.spec.max_block_size as usize)
+                .saturating_sub(block.encoded_len() + COUNT_RESERVE);
+            *payments = self.select(self.coins_after(tree, parent), payments.clone(), space);
+        }
+        for (tx, fee) in payments.iter().map(|number| &self.payments[*number]) {
+            block.transactions[0].outputs[0].value.0 += fee;
+            block.transactions.push(tx.clone());
+        }
+        block.header.merkle_root = block.compute_merkle_root().0;
+        solve(&mut block, &self.stop)?;
+        self.wallets
+            .receive(&block.transactions[0], Origin::Reward(number));
+        self.blocks.push(block);
+        Ok(&self.blocks[number])
+    }
+
+    /// Returns the next block's coinbase without the fees. The block's number is its extra nonce.
+    fn coinbase(&mut self, miner: usize, height: u32) -> Transaction {
+        let extra_nonce = (self.blocks.len() as u64).to_le_bytes();
+        Transaction {
+            version: 2,
+            inputs: vec![TxIn {
+                previous_output: OutPoint::NULL,
+                script_sig: Script::from([&height_push(height)[..], &[8], &extra_nonce].concat()),
+                sequence: SEQUENCE_FINAL,
+            }],
+            outputs: vec![TxOut {
+                value: UncheckedAmount::from(self.spec.subsidy_at(height)),
+                script_pubkey: Script::p2pkh(&self.wallets.address(miner)),
+            }],
+            lock_time: 0,
+        }
+    }
+}

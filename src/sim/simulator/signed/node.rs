@@ -1,0 +1,82 @@
+//! A simulated node's verdict on a falsified copy, by the consensus rules.
+
+use std::sync::Arc;
+
+use quarry_core::consensus::{
+    RuleError, ScriptChecks, check_block_context_free, check_header_context_free,
+    check_transaction_context_free,
+};
+use quarry_core::primitives::{Block, Transaction, Txid};
+
+use super::super::network::Network;
+use super::ledger::Ledger;
+use crate::error::LabError;
+use crate::model::payments::{InspectedNode, SIDE_BRANCH};
+
+pub(in crate::simulator) struct SimulatedNode<'a> {
+    pub ledger: &'a Ledger,
+    pub network: &'a Network,
+    pub node: usize,
+}
+
+impl SimulatedNode<'_> {
+    fn check_transaction(&self, tx: &Transaction) -> Result<(), RuleError> {
+        let Self {
+            ledger,
+            network,
+            node,
+        } = *self;
+        check_transaction_context_free(&ledger.spec, tx)?;
+        let mut coins = ledger.coins_after(&network.blocks.tree, network.nodes[node].tip.block);
+        for payment in network.payments.in_mempool(node) {
+            coins.add_unconfirmed(&ledger.payments[payment].0);
+        }
+        ScriptChecks::new(tx, &coins.check(&ledger.spec, tx)?).verify()
+    }
+}
+
+impl InspectedNode for SimulatedNode<'_> {
+    fn number(&self) -> usize {
+        self.node + 1
+    }
+
+    fn blocks_from(&self, txid: Txid, count: usize) -> Option<(u32, Vec<Block>)> {
+        let Self {
+            ledger,
+            network,
+            node,
+        } = *self;
+        let (tree, tip) = (&network.blocks.tree, network.nodes[node].tip);
+        let payment = network
+            .output
+            .txids
+            .iter()
+            .position(|known| *known == txid)?;
+        let (_, first) = network.payments.all[payment].block_in(tree, tip.block)?;
+        let chain = (first..=tip.height).filter_map(|height| tree.ancestor(tip.block, height));
+        Some((
+            first,
+            chain
+                .take(count)
+                .map(|block| ledger.blocks[block].clone())
+                .collect(),
+        ))
+    }
+
+    fn submit_transaction(&self, tx: &Transaction) -> Result<Option<String>, LabError> {
+        let error = self.check_transaction(tx).err();
+        Ok(error.map(|error| format!("{}, {error}", error.reject_reason())))
+    }
+
+    /// The copy has no more work than the original, so a node does not connect it.
+    fn submit_block(&self, block: &Block) -> Result<Option<String>, LabError> {
+        let spec = &self.ledger.spec;
+        let checked = check_header_context_free(spec, &block.header, &block.hash())
+            .and_then(|()| check_block_context_free(spec, Arc::new(block.clone())));
+        Ok(Some(
+            checked
+                .map_or_else(|error| error.reject_reason(), |_| SIDE_BRANCH)
+                .to_owned(),
+        ))
+    }
+}
