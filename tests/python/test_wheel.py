@@ -32,8 +32,8 @@ def wheel():
 
 @pytest.fixture
 def shell(tmp_path):
-    def run(*command):
-        environment = {"HOME": str(tmp_path), "PATH": f"{tmp_path}/venv/bin"}
+    def run(*command, path=f"{tmp_path}/venv/bin"):
+        environment = {"HOME": str(tmp_path), "PATH": path}
         return subprocess.run(command, cwd=tmp_path, env=environment, check=True, stdout=subprocess.PIPE, text=True).stdout
 
     return run
@@ -59,7 +59,7 @@ def test_wheel_installs_and_two_nodes_mine(wheel, shell):
 
 def test_uvx_runs_the_program(wheel, shell):
     uvx = Path(sys.executable).with_name("uvx")
-    version = shell(uvx, "--python", sys.executable, "--no-index", "--find-links", wheel.parent, "quarry-lab", "--version")
+    version = shell(uvx, "--python", sys.executable, "--no-index", "--find-links", wheel.parent, "quarry-lab", "--version", path=os.defpath)
     assert version.split()[:2] == ["quarry", wheel.name.split("-")[1]]
 
 
