@@ -2,6 +2,7 @@
 
 import gc
 import os
+import pickle
 import re
 import signal
 import subprocess
@@ -110,6 +111,8 @@ def test_temporary_directory_lasts_as_long_as_its_experiment():
     experiment = simulate(SHORT, record="summary")
     with pytest.raises(QuarryError, match='record="blocks"'):
         experiment.table("blocks")
+    with pytest.raises(QuarryError, match="give `out`"):
+        pickle.dumps(experiment)
     report = experiment.report
     assert report.exists()
     del experiment
@@ -132,3 +135,27 @@ def test_no_node_outlasts_the_interpreter(ending, tmp_path):
     assert len(processes) == 3
     _, left = psutil.wait_procs(processes, timeout=0 if ending == signal.SIGINT else 30)
     assert [process for process in left if process.status() != psutil.STATUS_ZOMBIE] == []
+
+
+def test_interrupt_from_the_terminal_stops_the_run_of_a_thread(tmp_path):
+    code = """if True:
+        import concurrent.futures, quarry_lab, signal
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            pool.submit(quarry_lab.run, {"network": {"nodes": 1}, "end": {"time": "2m"}}).result()"""
+    environment = os.environ | {"PYTHONPATH": str(Path(quarry_lab.__file__).parents[1]), "TMPDIR": str(tmp_path)}
+    with psutil.Popen([sys.executable, "-B", "-c", code], env=environment, stderr=subprocess.PIPE, text=True, start_new_session=True) as python:
+        assert any("block" in line and "%" in line for line in python.stderr)
+        processes = python.children(recursive=True)
+        os.killpg(python.pid, signal.SIGINT)
+        python.communicate(timeout=60)
+    assert processes and not any(process.is_running() for process in processes)
+
+
+def test_values_and_names_come_back_as_people_write_them():
+    scenario = SHORT | {"parameters": {"alpha": 0.3}, "node": [{"name": "-x", "share": "$alpha", "strategy": "selfish"}, {}, {}]}
+    values = {"alpha": 0.1 + 0.2, "ties": ["first-seen", "uniform"], "latency": np.timedelta64(10, "ms")}
+    experiment = simulate(scenario, set=values)
+    report = experiment.report.read_text()
+    assert "alpha=0.3<" in report and "theory at γ = 0<" not in report
+    assert "-x" in set(experiment.blocks.miner)

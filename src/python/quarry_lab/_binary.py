@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from importlib import metadata
@@ -88,6 +89,7 @@ def stop(process: subprocess.Popen[str]) -> None:
 def execute(arguments: Sequence[str], shows_progress: bool) -> Outcome:
     outcome = Outcome()
     # In a session of its own, the binary gets an interrupt only once: from this process, and not from the terminal.
+    # Python interrupts only its main thread, so the binary of another thread must get it from the terminal.
     with tempfile.TemporaryFile() as output, subprocess.Popen(
         [str(find_binary()), *arguments],
         stdin=subprocess.DEVNULL,
@@ -95,7 +97,7 @@ def execute(arguments: Sequence[str], shows_progress: bool) -> Outcome:
         stderr=subprocess.PIPE,
         encoding="utf-8",
         errors="replace",
-        start_new_session=True,
+        start_new_session=threading.current_thread() is threading.main_thread(),
     ) as process:
         try:
             follow(process.stderr or [], outcome, shows_progress)

@@ -36,7 +36,11 @@ def pandas() -> Any:
 
 
 def read_csv(path: Path) -> DataFrame:
-    return pandas().read_csv(path, dtype=dict.fromkeys(TEXT_COLUMNS, str), keep_default_na=False, na_values=[""])
+    table = pandas().read_csv(path, dtype=dict.fromkeys(TEXT_COLUMNS, str), keep_default_na=False, na_values=[""])
+    for column in table.columns.intersection(TEXT_COLUMNS):
+        # The file keeps a spreadsheet from reading such a name as a formula.
+        table[column] = table[column].str.replace(r"^'([=+@#-])", r"\1", regex=True)
+    return table
 
 
 def number(value: float | None) -> float:
@@ -65,6 +69,12 @@ class Experiment:
         self.directory = Path(directory).expanduser().absolute()
         self.summary: dict[str, Any] = summary or json.loads((self.directory / "summary.json").read_bytes())
         self._written = self._modified()
+        self._is_temporary = False
+
+    def __getstate__(self) -> dict[str, Any]:
+        if self._is_temporary:
+            raise QuarryError("a copy of this experiment would lose its temporary files; give `out`, or pass on its tables")
+        return self.__dict__
 
     def __repr__(self) -> str:
         return f"<Experiment {self.summary['title']!r}: {self.summary['status']}, in {self.directory}>"

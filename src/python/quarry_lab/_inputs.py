@@ -30,11 +30,11 @@ class Graph(Protocol):
 
 def scalar(value: Any) -> str | float:
     """Converts a duration, a path or a NumPy number to a value of a scenario."""
-    if isinstance(value, timedelta):
-        return f"{value.total_seconds():.6f}".rstrip("0").rstrip(".") + "s"
-    if isinstance(value, os.PathLike):
-        return os.fsdecode(value)
     plain = value.item() if hasattr(value, "item") else value
+    if isinstance(plain, timedelta):
+        return f"{plain.total_seconds():.6f}".rstrip("0").rstrip(".") + "s"
+    if isinstance(plain, os.PathLike):
+        return os.fsdecode(plain)
     if not isinstance(plain, (str, int, float)):
         raise ScenarioError(f"expected a number, a string, a bool, a path or a timedelta, not {value!r}")
     return plain
@@ -48,6 +48,9 @@ def setting(key: str, value: Any) -> str:
     """Returns the value of one `--set`."""
     if not is_list(value):
         plain = scalar(value)
+        if isinstance(plain, float):
+            # The last digits of NumPy's ranges are rounding errors, which would appear in the plots.
+            plain = float(f"{plain:.14g}")
         return f"{key}={plain if isinstance(plain, str) else json.dumps(plain)}"
     texts = [setting("", scalar(item))[1:] for item in value]
     if not texts or any("," in text for text in texts):

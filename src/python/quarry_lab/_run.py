@@ -56,7 +56,7 @@ def run(
     files = {} if graph is None else graph_files(graph)
     if isinstance(scenario, Mapping):
         files["scenario.toml"] = scenario_text(scenario)
-    values = {"repeat": repeat, "finds": finds, "record": record, "jobs": jobs}
+    values = {"repeat": repeat, "finds": None if finds is None else os.fspath(finds), "record": record, "jobs": jobs}
     switches = {"simulate": simulate, "write-graph": write_graph, "overwrite": overwrite}
     flags = [
         *(f"--{name}={value}" for name, value in values.items() if value is not None),
@@ -65,6 +65,7 @@ def run(
         *(f"--strategy={node}={command}" for node, command in (strategy or {}).items()),
     ]
     with ExitStack() as cleanup:
+        is_temporary = out is None
         if out is None:
             out = tempfile.mkdtemp(prefix="quarry-lab-")
             cleanup.callback(shutil.rmtree, out, ignore_errors=True)
@@ -79,6 +80,7 @@ def run(
         if not outcome.output.endswith("}\n"):
             raise failure(outcome, files)
         experiment = Experiment(directory.absolute(), json.loads(outcome.output))
+        experiment._is_temporary = is_temporary
         weakref.finalize(experiment, cleanup.pop_all().close)
     for text in (outcome.warnings + warnings_of(experiment.summary))[:MAX_WARNINGS]:
         warnings.warn(text, QuarryWarning, stacklevel=2)

@@ -29,15 +29,9 @@ fn table(sweep: &Sweep, pooled: &[Pooled<'_>], wanted: &Measurement) -> Markup {
         };
         Some((sweep.label(at) + remark, find(all, &wanted.key)?))
     });
+    let assumes_no_ties_won = |at: &Point| at.scenario.config.model.known_gamma().is_none();
     let heading = match (wanted.key.as_str(), wanted.theory) {
-        (REVENUE, Some(_))
-            if sweep.points[0]
-                .scenario
-                .config
-                .model
-                .known_gamma()
-                .is_none() =>
-        {
+        (REVENUE, Some(_)) if sweep.points.iter().all(assumes_no_ties_won) => {
             format!("{}, beside the theory at γ = 0", wanted.label)
         }
         _ => wanted.label.clone(),

@@ -91,7 +91,7 @@ pub fn warnings(
              and the largest block has {largest}; raise `traffic` to fill the blocks"
         ));
     }
-    if is_empty && scenario.config.link.bandwidth.is_some() {
+    if is_empty && has_limited_link(scenario) {
         warnings.push(format!(
             "every block was empty, so the bandwidth delayed blocks of at most {largest} bytes; \
              raise `traffic` to fill the blocks"
@@ -100,14 +100,16 @@ pub fn warnings(
     warnings
 }
 
+fn has_limited_link(Scenario { config, .. }: &Scenario) -> bool {
+    let mut of_links = config.links.iter().flat_map(|(_, link)| link.bandwidth);
+    config.link.bandwidth.is_some() || of_links.any(|bits| bits.0.is_some())
+}
+
 /// The warnings about settings of the model that need another setting.
 fn of_model(scenario: &Scenario) -> impl Iterator<Item = &'static str> {
     let (config, model, default) = (&scenario.config, &scenario.config.model, Model::default());
-    let mut of_links = config.links.iter().flat_map(|(_, link)| link.bandwidth);
-    let is_unlimited = of_links.all(|bits| bits.0.is_none())
-        && scenario.is_steady()
-        && config.link.bandwidth.is_none()
-        && model.bandwidths.is_empty();
+    let is_unlimited =
+        !has_limited_link(scenario) && scenario.is_steady() && model.bandwidths.is_empty();
     let warnings = [
         (
             model.miss_rate > 0.0 && model.relay != Relay::Compact,

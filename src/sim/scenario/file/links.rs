@@ -244,9 +244,13 @@ pub(super) fn check_connected(
     let groups = format_groups(&parts);
     parts.sort_by_key(Vec::len);
     let [few, many] = [0, parts.len() - 1].map(|index| &names.names[parts[index][0] - 1]);
+    let remedy = match parts[0].len() {
+        1 => format!("{few} has no link at all, so give it one or correct its name"),
+        _ => "link them".to_owned(),
+    };
     Err(cursor.problem(format!(
         "the topology is disconnected: it falls into nodes {groups}; no links lead from {few} to \
-         {many}; link them, and use a `cut` step for a partition"
+         {many}; {remedy}, and use a `cut` step for a partition"
     )))
 }
 

@@ -19,7 +19,7 @@ use crate::model::chain::{ChainParameters, MAX_SPACING, Retargeting, SCENARIO_CH
 use crate::model::config::{BackendKind, LabConfig};
 use crate::model::desired::DesiredState;
 use crate::model::limits;
-use crate::model::topology::Topology;
+use crate::model::topology::{Edge, Topology};
 use crate::model::values::{LinkSettings, LinkShape};
 use crate::scenario::attacker::Role;
 
@@ -82,16 +82,20 @@ pub(super) fn validate(
     let cursor = cursor.get("links").unwrap_or(cursor.at("topology"));
     let (topology, links) = if let Some(file) = link_file {
         let mut links = file.links(names.names, |node| names.check_linked(node), backend)?;
-        let blanks = links
-            .iter()
-            .filter(|(_, settings)| settings.latency.is_none())
-            .count();
-        if (1..links.len()).contains(&blanks) && network.latency.is_none() && placement.is_none() {
-            reader.inputs.warnings.push(format!(
-                "the file of links has no latency for {}, so that is 0; set `latency` in [network] \
-                 for them",
-                format::count(blanks, "link")
-            ));
+        reader
+            .inputs
+            .warnings
+            .extend(latency_warning(&links, network, placement.is_some()));
+        let mut tables = nodes.tables.iter().map(|described| described.table);
+        if tables
+            .any(|node| node.strategy.is_some() && node.linked.is_none() && node.peers.is_none())
+            && attackers.iter().any(|role| !role.is_linked)
+        {
+            reader.inputs.warnings.push(
+                "an attacker is outside the graph, and reaches every node at once; give it the \
+                 name of a node and `linked = true`, or confirm this with `linked = false`"
+                    .to_owned(),
+            );
         }
         let edges = links.iter().map(|(edge, _)| *edge).collect();
         links.retain(|(_, settings)| *settings != LinkSettings::default());
@@ -136,6 +140,35 @@ pub(super) fn validate(
     links::check_connected(&desired, names, cursor)?;
     config.allow_disconnected = !attackers.is_empty();
     Ok((config, desired, attackers))
+}
+
+/// Warns if links of a file have no latency at all, or if the file overrides every other latency.
+fn latency_warning(
+    links: &[(Edge, LinkSettings)],
+    network: &NetworkTable,
+    has_regions: bool,
+) -> Option<String> {
+    let blanks = links
+        .iter()
+        .filter(|(_, settings)| settings.latency.is_none())
+        .count();
+    if blanks == 0 && (has_regions || network.latency.is_some_and(|delay| !delay.0.is_zero())) {
+        let other = if has_regions {
+            "the regions"
+        } else {
+            "[network]"
+        };
+        return Some(format!(
+            "the file gives each of its links a latency, which replaces that of {other}"
+        ));
+    }
+    ((1..links.len()).contains(&blanks) && network.latency.is_none() && !has_regions).then(|| {
+        format!(
+            "the file of links has no latency for {}, so that is 0; set `latency` in [network] \
+         for them",
+            format::count(blanks, "link")
+        )
+    })
 }
 
 /// Reads the file of `links`. If it comes from `--set`, it replaces the scenario's own topology.

@@ -48,7 +48,12 @@ fn whole(cell: &str) -> Option<usize> {
 impl Label {
     fn parse(cell: &str, line: u64) -> Result<Self, String> {
         if cell.is_empty() || cell.starts_with('#') {
-            return Err(format!("expected a node, not {}", shown(cell)));
+            let hint = if cell.is_empty() {
+                ""
+            } else {
+                "; start a comment with \"# \", and such a name with '#"
+            };
+            return Err(format!("expected a node, not {}{hint}", shown(cell)));
         }
         let number = whole(cell);
         // NetworkX labels the nodes of a grid with tuples, such as `(0, 1)`.
@@ -78,7 +83,14 @@ fn each_row<T>(
     mut parse: impl FnMut(u64, &StringRecord) -> Result<T, String>,
 ) -> Result<Vec<T>, LineError> {
     let mut all = Vec::new();
-    for row in table.body(|_| false) {
+    // `#1` could be a label, so it gets an error.
+    let is_data = |row: &StringRecord| {
+        cell(row, 0)
+            .chars()
+            .nth(1)
+            .is_some_and(char::is_alphanumeric)
+    };
+    for row in table.body(is_data) {
         let (line, row) = row?;
         if all.len() == most {
             return Err((line, format!("the file can have at most {most} rows")));

@@ -93,6 +93,7 @@ fn mistake_is_rejected_with_its_line() {
             "line 3: line 2 gives this link other values",
         ),
         ("", "a,A", "line 2: cannot link a to itself"),
+        ("", "#1,a\na,b", "line 2: expected a node"),
         ("", "a,#N/A", "line 2: expected a node"),
         ("", "a,b\nb,c\nd,e", "no links lead from d to a"),
         ("", "", "line 1: there are no rows"),
@@ -136,6 +137,24 @@ fn missing_latency_or_unknown_column_causes_a_warning() {
     assert!(scenario.inputs.warnings[0].contains("no latency for 1 link"));
     let scenario = load("", ",source,target,delay,latency_max\n0,a,b,1,2", "").unwrap();
     assert!(scenario.inputs.warnings[0].ends_with("no effect: \"delay\", \"latency_max\""));
+}
+
+#[test]
+fn setting_that_a_graph_leaves_out_causes_a_warning() {
+    for (text, expected) in [
+        ("network.latency = '1s'", "replaces that of [network]"),
+        (
+            "network.regions = 'internet-2019'",
+            "replaces that of the regions",
+        ),
+        (
+            "network.nodes = 3\nnode = [{ strategy = 'selfish' }]",
+            "outside the graph",
+        ),
+    ] {
+        let scenario = load(text, "source,target,latency_ms\na,b,1", "").unwrap();
+        assert!(scenario.inputs.warnings[0].contains(expected), "{text}");
+    }
 }
 
 #[test]
