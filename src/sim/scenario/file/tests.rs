@@ -148,7 +148,8 @@ fn disconnected_large_network_gets_a_short_message() {
     assert_eq!(
         message("[network]\nnodes = 1000\ntopology = ^[[1, 2]]", Simulator),
         "the topology is disconnected: it falls into nodes 1-2 | 3 | 4 | 5 | 6 | 994 more groups; \
-         no links lead from Slate to Granite; link them, and use a `cut` step for a partition"
+         no links lead from Slate to Granite; Slate has no link at all, so give it one or correct \
+         its name, and use a `cut` step for a partition"
     );
 }
 
