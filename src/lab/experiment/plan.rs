@@ -259,15 +259,15 @@ impl Plan {
         }
     }
 
-    /// Does one run in the simulator.
+    /// Does one run in the simulator, with the scenario that [`Self::scenario_of_run`] would return.
     pub(super) fn simulate(
         &self,
         index: usize,
+        scenario: &Scenario,
         directory: &Path,
         settings: &Settings,
         progress: &mut dyn Progress,
     ) -> Result<(Results, RunSummary), LabError> {
-        let scenario = self.scenario_of_run(index)?;
         let finds = (self.finds.as_ref()).map(|finds| finds.for_nodes(&scenario.config.nodes));
         let settings = Settings {
             finds: finds.transpose()?,
@@ -277,13 +277,7 @@ impl Plan {
         let files = RunFiles::create(directory, self.record)?
             .with_limit(self.request.record.is_none().then(|| size::run_limit(part)))
             .with_report(size::has_report(self.record, index));
-        run_into(
-            &scenario,
-            self.varies_block_size,
-            files,
-            &settings,
-            progress,
-        )
+        run_into(scenario, self.varies_block_size, files, &settings, progress)
     }
 }
 

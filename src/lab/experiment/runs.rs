@@ -168,7 +168,7 @@ impl Experiment {
         if runs == 1 {
             progress.start(1, 1, "");
             let (results, summary) = if plan.is_simulated() {
-                plan.simulate(0, out, settings, progress)?
+                plan.simulate(0, &sweep.points[0].scenario, out, settings, progress)?
             } else {
                 run_once(&sweep.points[0].scenario, false, out, settings, progress)?
             };

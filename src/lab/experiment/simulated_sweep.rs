@@ -60,7 +60,14 @@ fn run_missing(
     };
     let run = |position: usize, progress: &mut dyn Progress| {
         let claim = directory.claim(missing[position])?;
-        let (results, _) = plan.simulate(missing[position], &claim.path, &settings, progress)?;
+        let scenario = plan.scenario_of_run(missing[position])?;
+        let (results, _) = plan.simulate(
+            missing[position],
+            &scenario,
+            &claim.path,
+            &settings,
+            progress,
+        )?;
         if results.status == Status::Interrupted {
             return Err(LabError::Stopping);
         }

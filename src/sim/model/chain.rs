@@ -1,11 +1,15 @@
 //! The chains that a lab creates, and their difficulty.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use quarry_core::consensus::{ChainSpec, Retarget};
-use quarry_core::primitives::{Amount, BlockHash, CompactTarget};
+use quarry_core::primitives::{
+    Amount, BlockHash, BlockHeader, CompactTarget, HEADER_LEN, Target, sha256,
+};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use sha2::{Digest, Sha256};
 
 use super::memo::Memo;
 use crate::error::LabError;
@@ -79,6 +83,23 @@ impl Default for ChainParameters {
     }
 }
 
+/// Returns the first of `nonces` with which a header meets the target.
+pub(crate) fn find_nonce(
+    header: &BlockHeader,
+    target: Target,
+    mut nonces: Range<u32>,
+) -> Option<u32> {
+    // The midstate saves a third of the work, which a browser does before a lesson's first step.
+    let midstate = Sha256::new_with_prefix(&header.to_array()[..HEADER_LEN - size_of::<u32>()]);
+    nonces.find(|nonce| {
+        let first = midstate
+            .clone()
+            .chain_update(nonce.to_le_bytes())
+            .finalize();
+        target.is_met_by(&BlockHash::from_bytes(sha256(&first)))
+    })
+}
+
 /// Creates a chain. The same arguments give the same chain. Whether the back end can honour
 /// `block_time` is checked with the rest of the configuration.
 pub fn lab_chain(
@@ -112,13 +133,9 @@ pub fn lab_chain(
         (spec.pow_limit, spec.genesis.bits) = (EASIEST_TARGET, RETARGETING_GENESIS);
     }
     let target = (spec.genesis.bits.to_target()).expect("the constants are valid targets");
-    let mut header = spec.genesis_block().header;
+    let header = spec.genesis_block().header;
     spec.genesis.nonce = NONCES.get(header.hash(), || {
-        let nonce = (0..=u32::MAX).find(|nonce| {
-            header.nonce = *nonce;
-            target.is_met_by(&header.hash())
-        });
-        nonce.unwrap_or_default()
+        find_nonce(&header, target, 0..u32::MAX).unwrap_or_default()
     });
     // Reading the spec back applies the checks that every node will apply.
     ChainSpec::from_toml(&spec.to_toml())

@@ -4,12 +4,21 @@ use std::borrow::Cow;
 use std::io::Read;
 
 use csv::{ByteRecord, Reader, ReaderBuilder, StringRecord};
-use quarry_core::util::input::clean;
+use quarry_core::util::input;
 
 /// The number of rows, such as a title, among which the header must be.
 pub const MAX_HEADER_ROW: usize = 20;
 /// Maximum size of a row. In memory, a row of short cells takes about twenty times as much.
 pub const MAX_ROW_BYTES: u64 = 8_000_000;
+
+/// [`input::clean`], with a shortcut for the plain cells of a large file.
+pub(crate) fn clean(cell: &str) -> &str {
+    let ends = [cell.as_bytes().first(), cell.as_bytes().last()];
+    match ends.into_iter().flatten().all(u8::is_ascii_alphanumeric) {
+        true => cell,
+        false => input::clean(cell),
+    }
+}
 
 /// The delimiters to try, beginning with one that a first line such as `sep=;` states.
 pub fn delimiters(text: &str) -> impl Iterator<Item = u8> {
@@ -51,8 +60,8 @@ fn is_error(cell: &str) -> bool {
 /// Whether a row is a comment. A row of data can start with `#` too, if a formula in it has failed.
 pub fn is_comment(row: &StringRecord) -> bool {
     let is_alone = row.iter().skip(1).all(|cell| clean(cell).is_empty());
-    let has_error = row.iter().any(is_error) && (!is_alone || row[0].contains(['/', '!', '?']));
-    clean(&row[0]).starts_with('#') && !has_error
+    let has_error = || row.iter().any(is_error) && (!is_alone || row[0].contains(['/', '!', '?']));
+    clean(&row[0]).starts_with('#') && !has_error()
 }
 
 fn reader<R: Read>(text: R, delimiter: u8) -> Reader<R> {

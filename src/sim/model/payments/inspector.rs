@@ -15,6 +15,7 @@ use super::history::{History, Made};
 use super::transaction::{total, unsigned};
 use crate::error::LabError;
 use crate::model::action::Outcome;
+use crate::model::chain::find_nonce;
 use crate::model::event::Event;
 use crate::model::inspection::{
     FollowingBlock, Forgery, InspectedBlock, Inspection, ListedPayment, NodeResponse,
@@ -26,6 +27,8 @@ use crate::model::inspection::{
 const REPLACEMENT_FEE: u64 = 1_000;
 /// Maximum hashes for mining a block: about a minute of one core.
 const MAX_ATTEMPTS: u32 = 200_000_000;
+/// The hashes between two checks of whether the lab is stopping.
+const ROUND: u32 = 100_000;
 /// The number of later blocks that an inspection describes. More do not fit on a projector.
 const FOLLOWING: usize = 2;
 
@@ -346,12 +349,12 @@ impl<'a> Inspector<'a> {
 /// Finds a nonce for a block, and returns the number of hashes that this took.
 pub(crate) fn solve(block: &mut Block, stop: &CancellationToken) -> Result<u64, LabError> {
     let target = target(block)?;
-    for nonce in 0..MAX_ATTEMPTS {
-        if nonce % (1 << 16) == 0 && stop.is_cancelled() {
+    for first in (0..MAX_ATTEMPTS).step_by(ROUND as usize) {
+        if stop.is_cancelled() {
             return Err(LabError::Stopping);
         }
-        block.header.nonce = nonce;
-        if target.is_met_by(&block.hash()) {
+        if let Some(nonce) = find_nonce(&block.header, target, first..first + ROUND) {
+            block.header.nonce = nonce;
             return Ok(u64::from(nonce) + 1);
         }
     }
