@@ -143,7 +143,8 @@ test-site: site #- Play the playground's lessons in three browsers, and compare 
 
 check-macos: #- Type-check the program for macOS on Apple silicon
 	@deploy/setup
-	deploy/with-target aarch64-apple-darwin cargo check --locked --bin quarry --config deploy/check-macos.toml \
+	BINDGEN_EXTRA_CLANG_ARGS="-ffreestanding -nostdinc -isystem $$(cc -print-file-name=include)" \
+	  deploy/with-target aarch64-apple-darwin cargo check --locked --bin quarry --config deploy/check-macos.toml \
 	  --target-dir "$(CARGO_TARGET_DIR)/macos"
 
 test-all: ## Run `make test` and all other suites, the calibration, the check for macOS, and 5 s of fuzzing per target

@@ -58,7 +58,7 @@ def test_graph_keeps_its_attributes_and_its_sweep_continues(tmp_path, capsys):
     graph = nx.Graph([(0, "#b", {"latency_ms": 12.5}), ("#b", 7, {"bandwidth": "1MB/s", "latency_ms": 0})])
     graph.nodes[7]["share"] = 0.5
     for _ in range(2):
-        experiment = simulate(SHORT, graph=graph, write_graph=True, repeat=2, out=tmp_path)
+        experiment = simulate(SHORT, set={"traffic": 5}, graph=graph, write_graph=True, repeat=2, out=tmp_path)
     assert "2 of 2 runs had finished already" in capsys.readouterr().err
     links = experiment.table("graph-links").head(2)
     assert (list(links.latency_ms), list(links.bandwidth_mbit)) == ([12.5, 0], [np.inf, 8])
