@@ -23,7 +23,7 @@ fn hangup_is_graceful_unless_ignored_and_the_lock_has_a_holder() {
              --rpc-listen 127.0.0.1:0 --explorer-listen 127.0.0.1:0"
         )));
         assert!(node.lines().any(|line| line == "}"), "the node starts");
-        node.signal("HUP");
+        node.signal("-HUP");
         node
     };
     assert_eq!(up("env --default-signal=HUP").wait(), Some(0));
