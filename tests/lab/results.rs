@@ -183,6 +183,24 @@ fn recompute(workspace: &Workspace, run: &str) -> BTreeMap<String, Option<f64>> 
         let count = all.entry(format!("depth {}", reorg.text("disconnected")));
         *count.or_default().get_or_insert(0.0) += 1.0;
     }
+    let mut events = BTreeMap::new();
+    for reorg in &reorgs {
+        let depth = events.entry(reorg.text("fork_height")).or_insert(0);
+        *depth = u32::max(*depth, reorg.number("disconnected") as u32);
+    }
+    for depth in 1..=100 {
+        let count = |most| {
+            events
+                .values()
+                .filter(|found| (depth..=most).contains(*found))
+                .count() as f64
+        };
+        all.insert(format!("events {depth}"), Some(count(depth)));
+        all.insert(
+            format!("reorg_rate.{depth}"),
+            Some(count(u32::MAX) / main().count() as f64),
+        );
+    }
     all
 }
 
@@ -216,6 +234,7 @@ fn assert_recomputable(line: &str, factors: &[&str]) {
                 for (part, value) in parts {
                     match key.as_str() {
                         "reorg_depths" => check(&format!("depth {part}"), value.as_f64()),
+                        "reorg_events" => check(&format!("events {part}"), value.as_f64()),
                         _ => check(&format!("p{part}_delay"), value.as_f64()),
                     }
                 }

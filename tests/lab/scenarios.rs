@@ -283,6 +283,16 @@ fn stale_rate_sweep_pools_the_repeats_of_each_latency() {
         "stale_rate.Marble",
         "revenue.Marble",
         "revenue_per_hour.Marble",
+        "reorg_rate.1",
+        "reorg_rate.2",
+        "reorg_rate.3",
+        "reorg_rate.4",
+        "reorg_rate.5",
+        "reorg_rate.6",
+        "reorg_rate.10",
+        "reorg_rate.20",
+        "reorg_rate.50",
+        "reorg_rate.100",
         "model_agreement",
     ];
     let found = Vec::from_iter(rows.iter().map(|row| row[5].as_str()));

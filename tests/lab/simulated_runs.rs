@@ -192,7 +192,12 @@ fn results_of_another_sweep_are_never_mixed_in() {
         "run own.toml --simulate --out out --record summary --overwrite",
         0,
     );
-    assert_eq!(names(&workspace, "out"), "report.html summary.json");
+    assert_eq!(
+        names(&workspace, "out"),
+        "plot-block-intervals.svg plot-blocks-found-against-share.svg plot-blocks-over-time.svg \
+         plot-measurement-and-theory.svg plot-propagation.svg plot-reorg-depths.svg \
+         plot-reorg-events.svg report.html summary.json"
+    );
 }
 
 #[test]
@@ -310,7 +315,8 @@ fn default_record_level_keeps_the_whole_experiment_small() {
         let note = format!("using --record {level}");
         assert_eq!(text.contains(&note), level != "events", "{text}");
         let written = files(&workspace.path(level));
-        assert_eq!(written.len(), count, "{level}");
+        let plots = 7;
+        assert_eq!(written.len(), count + plots, "{level}");
         let bytes = written.values().map(String::len).sum::<usize>() * repeat;
         assert!(
             level == "summary" || (50_000_000..100_000_000).contains(&bytes),
@@ -353,7 +359,8 @@ fn real_nodes_write_only_the_recorded_files() {
     );
     assert_eq!(
         names(&workspace, "out"),
-        "blocks.csv report.html summary.json traffic.csv trials.csv"
+        "blocks.csv plot-block-intervals.svg plot-blocks-found-against-share.svg \
+         plot-blocks-over-time.svg report.html summary.json traffic.csv trials.csv"
     );
     assert_eq!(workspace.json("out/summary.json")["backend"], "nodes");
 }
