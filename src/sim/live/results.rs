@@ -1,4 +1,4 @@
-//! Tells an audience how a scenario has ended.
+//! Logs the results of a scenario for its audience.
 
 use crate::model::event::Level;
 use crate::model::log::Log;

@@ -95,7 +95,7 @@ impl<'a> Attacker<'a> {
             Sighting::Learned { block, node } if node == self.role.node => {
                 (Cause::Public, block, None)
             }
-            // No peer sends a block back, so an attacker with links is told that its own was accepted.
+            // No peer sends a block back, so an attacker with links counts its own as accepted.
             Sighting::Tip { block, .. } if self.role.is_linked && self.published != Some(block) => {
                 return Ok(None);
             }
