@@ -46,6 +46,11 @@ fn is_blank(c: char) -> bool {
 
 /// Removes the white space, invisible characters and quotation marks around a value.
 pub fn clean(text: &str) -> &str {
+    // A shortcut for the plain cells of a large file.
+    let ends = [text.as_bytes().first(), text.as_bytes().last()];
+    if ends.into_iter().flatten().all(u8::is_ascii_alphanumeric) {
+        return text;
+    }
     let text = text.trim_matches(is_blank);
     let mut pairs = QUOTES.iter();
     let inner = pairs.find_map(|(open, close)| text.strip_prefix(*open)?.strip_suffix(*close));

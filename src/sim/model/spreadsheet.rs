@@ -4,21 +4,12 @@ use std::borrow::Cow;
 use std::io::Read;
 
 use csv::{ByteRecord, Reader, ReaderBuilder, StringRecord};
-use quarry_core::util::input;
+use quarry_core::util::input::clean;
 
 /// The number of rows, such as a title, among which the header must be.
 pub const MAX_HEADER_ROW: usize = 20;
 /// Maximum size of a row. In memory, a row of short cells takes about twenty times as much.
 pub const MAX_ROW_BYTES: u64 = 8_000_000;
-
-/// [`input::clean`], with a shortcut for the plain cells of a large file.
-pub(crate) fn clean(cell: &str) -> &str {
-    let ends = [cell.as_bytes().first(), cell.as_bytes().last()];
-    match ends.into_iter().flatten().all(u8::is_ascii_alphanumeric) {
-        true => cell,
-        false => input::clean(cell),
-    }
-}
 
 /// The delimiters to try, beginning with one that a first line such as `sep=;` states.
 pub fn delimiters(text: &str) -> impl Iterator<Item = u8> {

@@ -2,9 +2,10 @@
 
 use csv::StringRecord;
 use quarry_core::util::format;
+use quarry_core::util::input::clean;
 
 use super::spreadsheet::{
-    MAX_HEADER_ROW, MAX_ROW_BYTES, clean, delimiters, is_comment, oversized_row, rows,
+    MAX_HEADER_ROW, MAX_ROW_BYTES, delimiters, is_comment, oversized_row, rows,
 };
 
 /// A line of the file, counted from 1, and what is wrong with it.

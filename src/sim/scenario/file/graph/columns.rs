@@ -3,8 +3,9 @@
 use std::str::FromStr;
 
 use csv::StringRecord;
+use quarry_core::util::input::clean;
 
-use crate::model::spreadsheet::{clean, decimal_mark, number, shown};
+use crate::model::spreadsheet::{decimal_mark, number, shown};
 use crate::model::table::{LineError, Table};
 use crate::model::values::{Bandwidth, Delay};
 

@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 
 use csv::StringRecord;
+use quarry_core::util::input::clean;
 
 use super::columns::{self, Kind};
 use crate::model::limits::{MAX_SIMULATED_LINKS, MAX_SIMULATED_NODES};
 use crate::model::names::check_name;
-use crate::model::spreadsheet::{clean, number, shown};
+use crate::model::spreadsheet::{number, shown};
 use crate::model::table::{LineError, Table};
 use crate::model::values::{Bandwidth, LinkSettings};
 
