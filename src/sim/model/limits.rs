@@ -23,7 +23,7 @@ pub(crate) const TRY_SIMULATOR: &str = "; that limit applies to real nodes, so a
 pub(crate) const ONLY_SIMULATED: &str = "real nodes cannot honour this, so add --simulate";
 /// The message about an action that needs signed payments, in a simulation without them.
 pub(crate) const NO_TRANSACTIONS: &str = "the payments of this simulation have no bytes, signature or fee; \
-    start a scenario with a `fee`, such as the lesson fees, or run this without --simulate";
+    start a scenario with a `fee`, such as the lesson fees, or use real nodes";
 /// The message about what a simulation with signed payments lacks.
 pub(crate) const NOT_WITH_TRANSACTIONS: &str = "a simulation with `fee`, `inspect` or `tamper` cannot \
     have `traffic`, `block_size` or `retarget`";
