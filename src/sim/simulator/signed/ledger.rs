@@ -1,7 +1,7 @@
 //! Signs the payments and mines the blocks of a simulation.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use quarry_core::consensus::{
     BLOCK_VERSION, ChainSpec, RuleError, SpendContext, check_transaction_inputs, height_push,
@@ -178,21 +178,47 @@ impl Ledger {
         coins
     }
 
-    /// Chooses the valid payments with the highest fee rates that fit into `space` bytes.
-    fn select(&self, mut coins: Coins, mut waiting: Vec<usize>, mut space: usize) -> Vec<usize> {
-        waiting.sort_by_cached_key(|number| {
-            let (tx, fee) = &self.payments[*number];
-            Reverse((u128::from(*fee) << 32) / tx.encoded_len() as u128)
-        });
-        let mut chosen = Vec::new();
-        while let Some(best) = waiting.iter().position(|number| {
-            let (tx, _) = &self.payments[*number];
-            tx.encoded_len() <= space && coins.check(&self.spec, tx).is_ok()
-        }) {
-            let (tx, _) = &self.payments[waiting[best]];
+    /// Returns each valid payment together with its unconfirmed ancestors, which have lower numbers.
+    fn packages(&self, mut coins: Coins, waiting: &[usize]) -> Vec<BTreeSet<usize>> {
+        let mut packages: Vec<BTreeSet<usize>> = Vec::new();
+        let mut positions: HashMap<_, usize> = HashMap::new();
+        for &number in waiting {
+            let (tx, _) = &self.payments[number];
+            if coins.check(&self.spec, tx).is_err() {
+                continue;
+            }
             coins.apply(tx);
-            space -= tx.encoded_len();
-            chosen.push(waiting.remove(best));
+            let mut package = BTreeSet::from([number]);
+            for input in &tx.inputs {
+                if let Some(&parent) = positions.get(&input.previous_output.txid) {
+                    package.extend(&packages[parent]);
+                }
+            }
+            positions.insert(tx.txid(), packages.len());
+            packages.push(package);
+        }
+        packages
+    }
+
+    /// Chooses the packages with the highest fee rates that fit into `space` bytes, as a real node does.
+    fn select(&self, mut packages: Vec<BTreeSet<usize>>, mut space: usize) -> Vec<usize> {
+        let total = |package: &BTreeSet<usize>| {
+            let payments = package.iter().map(|number| &self.payments[*number]);
+            payments.fold((0, 0), |(fees, size), (tx, fee)| {
+                (fees + u128::from(*fee), size + tx.encoded_len())
+            })
+        };
+        let mut chosen = Vec::new();
+        while let Some((best, (_, size))) = (packages.iter().map(total).enumerate())
+            .filter(|(_, (_, size))| (1..=space).contains(size))
+            .min_by_key(|(_, (fees, size))| Reverse((fees << 32) / *size as u128))
+        {
+            let best = packages.remove(best);
+            for package in &mut packages {
+                package.retain(|number| !best.contains(number));
+            }
+            space -= size;
+            chosen.extend(best);
         }
         chosen
     }
@@ -226,7 +252,8 @@ impl Ledger {
         if !payments.is_empty() {
             let space = (self.spec.max_block_size as usize)
                 .saturating_sub(block.encoded_len() + COUNT_RESERVE);
-            *payments = self.select(self.coins_after(tree, parent), payments.clone(), space);
+            let packages = self.packages(self.coins_after(tree, parent), payments);
+            *payments = self.select(packages, space);
         }
         for (tx, fee) in payments.iter().map(|number| &self.payments[*number]) {
             block.transactions[0].outputs[0].value.0 += fee;

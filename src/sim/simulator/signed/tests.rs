@@ -90,6 +90,19 @@ fn parents_come_first_and_the_miner_gets_the_fees() {
 }
 
 #[test]
+fn child_pays_for_its_parent() {
+    let simulator = &mut network();
+    mine(simulator, 2);
+    let other = json!({ "action": "pay", "from": 2, "to": 2, "amount": 1, "fee": "2" });
+    for _ in 0..3 {
+        act(simulator, &other);
+    }
+    pay(simulator, "1", None);
+    pay(simulator, "9", None);
+    assert_eq!((mine(simulator, 3), balances(simulator)[2]), (3, 62));
+}
+
+#[test]
 fn replacement_evicts_the_descendants_of_its_rival() {
     let simulator = &mut network();
     pay(simulator, "1", None);
