@@ -114,7 +114,7 @@ impl LabError {
     pub fn unknown_payment(name: &str) -> Self {
         let name: String = name.chars().take(80).collect();
         Self::invalid(format!(
-            "no payment of this network has the txid or label '{name}'"
+            "no payment of this network has the txid or label '{name}'; make that payment first"
         ))
     }
 

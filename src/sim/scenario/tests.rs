@@ -236,6 +236,7 @@ fn errors_name_the_line_and_column() {
             "[[step]]\naction = 'pay'\nfrom = 1\nto = 2\namount = 1\nlabel = 'a'\n[[step]]\naction = 'pay'\nfrom = 2\nto = 1\namount = 1\ndouble_spend = ^'a'",
             "only node 1",
         ),
+        ("title = ^\"one\nand two\"", "does not end on its line"),
         ("[network^", "`]`"),
         ("[network]\n^latncy = \"1ms\"", "unknown key `latncy`"),
         ("[^netwrok]", "unknown key `netwrok`"),

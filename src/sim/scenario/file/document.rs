@@ -15,7 +15,10 @@ const MAX_KEY_BYTES: usize = 200;
 pub(super) fn parse(text: &str) -> Parsed<Spanned<DeValue<'_>>> {
     let table = DeTable::parse(text).map_err(|error| {
         let offset = text.floor_char_boundary(error.span().map_or(0, |span| span.start));
-        Problem::new(offset, syntax::explain(text, offset, error.message()))
+        match syntax::unclosed_quote(text, offset) {
+            Some(quote) => Problem::new(quote, syntax::UNCLOSED_QUOTE.to_owned()),
+            None => Problem::new(offset, syntax::explain(text, offset, error.message())),
+        }
     })?;
     let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
     check(Cursor::root(&root), 0)?;

@@ -10,6 +10,17 @@ const LIST_KEYS: [&str; 2] = ["shares", "peers"];
 /// The tables that a file can have several of.
 const REPEATED_TABLES: [&str; 4] = ["node", "link", "step", "assert"];
 
+pub(super) const UNCLOSED_QUOTE: &str =
+    r#"this text does not end on its line; put a text of several lines between """ and """"#;
+
+/// Returns the start of a text with a line break, for which the parser blames the later line of `offset`.
+pub(super) fn unclosed_quote(source: &str, offset: usize) -> Option<usize> {
+    let before = source[..offset].rsplit_once('\n')?.0.trim_end();
+    let (head, text) = before.rsplit_once('"')?;
+    let is_open = head.trim_end().ends_with('=') && !text.contains('\n');
+    (is_open && DeTable::parse(before).is_err()).then_some(head.len())
+}
+
 /// Returns the message for the parser's error at `offset`.
 pub(super) fn explain(source: &str, offset: usize, parser_message: &str) -> String {
     let start = source[..offset].rfind('\n').map_or(0, |at| at + 1);
