@@ -189,7 +189,11 @@ export class Snapshot {
   /** The tip of the chain that the tree draws in its top lane. */
   get trunk() {
     const height = this.tip?.height ?? 0;
-    return this.branches.find((branch) => branch.tip.height >= height - TRUNK_MAX_DEFICIT)?.tip;
+    const tip = this.branches.find((branch) => branch.tip.height >= height - TRUNK_MAX_DEFICIT)?.tip;
+    if (!this.census) return tip;
+    // A new block takes a while to reach a node of the sample, and must not look like a fork.
+    const next = [...this.blocks.values()].find((block) => block.parent === tip?.hash);
+    return next && this.stateOf(next) === "pending" ? next : tip;
   }
 
   /**

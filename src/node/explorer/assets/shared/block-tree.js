@@ -69,6 +69,8 @@ const MARKER_WIDTH = 180;
 const MIN_WIDE_VIEW = 520;
 /** Columns drawn beyond each edge of the view, so that scrolling shows no gap. */
 const OVERSCAN = 3;
+/** Further lanes are only counted, because a browser takes minutes to paint the edges of thousands. */
+const MAX_LANES = 64;
 const SVG = "http://www.w3.org/2000/svg";
 
 /**
@@ -392,8 +394,9 @@ export class BlockTree {
     const first = this.#layout.lowest + Math.floor(this.#ownScroll / COLUMN) - OVERSCAN;
     const last = first + Math.ceil(this.#width / COLUMN) + 2 * OVERSCAN;
     /** @type {Cell<B>[]} */
-    const cells = [];
-    for (let column = first; column <= last; column++) cells.push(...this.#cells(column));
+    const all = [];
+    for (let column = first; column <= last; column++) all.push(...this.#cells(column));
+    const cells = all.filter((cell) => this.#lane(cell.block) < MAX_LANES);
     const visible = cells.filter((cell) => !cell.isFold).map((cell) => cell.block);
     const marked = (scene.markers ?? []).flatMap((marker) => {
       const block = scene.blocks.get(marker.hash);
@@ -401,14 +404,14 @@ export class BlockTree {
       return [{ marker, block, place: this.#placeOfMarker(block, cells) }];
     });
     const pinned = marked.filter(({ place }) => place === "pinned");
-    this.#drawPinned(pinned);
+    this.#drawPinned(pinned, all.length - cells.length);
 
     // A second lane is always reserved, so that the trunk does not move when a fork starts.
     const deepest = Math.max(0, ...cells.map((cell) => this.#lane(cell.block)));
     const lanes = Math.max(1, deepest);
     const size = this.#size;
     const spare = this.#height - size.top - size.block - BOTTOM_MARGIN;
-    const row = pinned.length ? PINNED_ROW : 0;
+    const row = this.#pinned.hasChildNodes() ? PINNED_ROW : 0;
     const pitch = Math.max(
       size.minPitch,
       Math.min(size.maxPitch, Math.floor((spare - row) / lanes)),
@@ -485,14 +488,15 @@ export class BlockTree {
     return this.#size === FLAT ? "pinned" : "above";
   }
 
-  /** @param {{marker: Marker, block: B}[]} marked */
-  #drawPinned(marked) {
+  /** @param {{marker: Marker, block: B}[]} marked @param {number} omitted */
+  #drawPinned(marked, omitted) {
     const texts = marked
       .sort((a, b) => b.block.height - a.block.height)
       .map(({ marker, block }) => {
         const arrow = this.#x(block) < this.#ownScroll + MARGIN / 2 ? "← " : "";
         return `${arrow}${marker.short} at ${block.height}`;
       });
+    if (omitted) texts.unshift(`Blocks not drawn: ${omitted}`);
     const limit = Math.max(2, Math.floor(this.#width / MARKER_WIDTH));
     if (texts.length > limit) texts.push(`+${texts.splice(limit - 1).length} more`);
     if (this.#pinned.textContent === texts.join("")) return;
