@@ -27,6 +27,8 @@ const MAX_NODES: usize = 10_000;
 /// The nodes and the links that the page draws. With more, it could not react to Stop.
 const MAX_DRAWN_NODES: usize = 300;
 const MAX_DRAWN_LINKS: usize = 2_500;
+/// The speed of a scenario whose blocks take minutes, and which would otherwise seem to do nothing.
+const FAST_SPEED: f64 = 600.0;
 
 /// Returns the body of a response, once there is one.
 type Pending = Box<dyn Fn() -> Option<Value>>;
@@ -98,9 +100,11 @@ fn check_drawn(observed: &ObservedState) -> Result<(), LabError> {
 impl Run {
     pub fn start(text: &str) -> Result<Self, String> {
         let scenario = load(text).map_err(|error| error.to_string())?;
+        let interval = scenario.config.interval().unwrap_or_default();
+        let is_slow = interval.as_secs() >= 60 && !scenario.has_captions();
         let simulation = Rc::new(Simulation::new(
             scenario.config(),
-            1.0,
+            if is_slow { FAST_SPEED } else { 1.0 },
             CancellationToken::new(),
         ));
         let next = Rc::<NextButton>::default();

@@ -64,6 +64,14 @@ fn invalid_and_oversized_scenarios_are_refused() {
 }
 
 #[test]
+fn time_passes_faster_if_blocks_take_minutes() {
+    for (block_time, speed) in [("59s", r#""speed":1.0"#), ("10m", r#""speed":600.0"#)] {
+        let run = start(&format!("block_time = '{block_time}'")).unwrap();
+        assert!(run.records("", usize::MAX)[1].contains(speed));
+    }
+}
+
+#[test]
 fn free_play_and_all_lessons_are_offered() {
     assert!(
         !Run::start(&built_in("free-play").unwrap())

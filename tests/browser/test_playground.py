@@ -1,6 +1,7 @@
 """The playground of `make site`, from a plain file server."""
 
 import json
+import re
 import tomllib
 
 import pytest
@@ -15,7 +16,7 @@ pytestmark = pytest.mark.site
 TASKS = {
     "hashing": [["Mine a block"]],
     "signatures": [["Pay Bob 2 coins"], ["Mine a block"]],
-    "fees": [["Pay with a high fee"], ["Mine a block"]],
+    "fees": [["Pay with a low fee", "Pay with a high fee"], ["Mine a block"]],
     "difficulty": [["Double"] * 3, ["Halve"] * 4],
     "partition": [["Leave the network"], ["Mine a block"], ["Return to the network"]],
     "double-spend": [["Pay the shop 1 coin"], ["Take the money back"]],
@@ -82,11 +83,13 @@ def test_lesson_is_completed_and_handed_in(page, open_phone, site, tmp_path, nam
             press(page, "Next")
         expect(page.locator("#lesson h2")).to_have_text(step["title"], **SLOW)
         assert_legible(page, f"site-{name}-{number:02}")
+    expect(page.get_by_text("to hand it in")).to_be_hidden()
     for met, buttons in enumerate(TASKS[name], start=1):
         press(page, *buttons)
         expect(page.locator(".task-goal[data-met=true]")).to_have_count(met, **SLOW)
     expect(page.locator("#lesson")).to_contain_text("Lesson complete")
     assert_legible(page, f"site-{name}-done")
+    expect(page.get_by_text("to hand it in")).to_be_visible()
     assert page.url.endswith(f"#scenario={name}")
     page.goto(save(page, tmp_path).as_uri())
     expect(page.locator("#lesson")).to_contain_text("Lesson complete")
@@ -117,6 +120,9 @@ def test_scenario_is_edited_and_shared_as_text(page, open_phone, site):
     load(page, site)
     press(page, "Edit or share")
     editor = page.get_by_label("Scenario", exact=True)
+    editor.fill("title = 1 2")
+    press(page, "Get a link")
+    expect(page.locator("#editor .refusal")).to_contain_text("line 1")
     editor.fill("[network]\n\nnodes = 'many'\n")
     press(page, "Run")
     expect(page.locator("#editor .refusal")).to_contain_text("line 3")
@@ -150,6 +156,17 @@ def test_bad_links_are_refused(page, site):
     with page.expect_popup() as manual:
         page.get_by_role("link", name="Get real nodes").click()
     expect(manual.value.locator("#real-nodes")).to_be_visible()
+    manual.value.get_by_role("link", name="Open the playground").click()
+    expect(manual.value).to_have_url(site)
+
+
+def test_thousands_of_branches_are_counted_and_not_drawn(page, site):
+    network = "network = { nodes = 10000, block_time = '1ms', latency = '1s' }"
+    load(page, site + link(network + "\nend = { time = '1h' }"))
+    expect(page.locator("#tree")).to_contain_text(re.compile(r"not drawn: \d{4}"), **SLOW)
+    assert page.locator("#tree .tree-block").count() < 1000
+    press(page, "Stop")
+    expect(page.locator("#playground")).to_contain_text("The run has stopped.")
 
 
 def test_busy_worker_is_stopped(page, site):
@@ -176,3 +193,11 @@ def test_thousand_nodes_at_full_speed_are_stopped_and_saved(page, site, tmp_path
     press(page, "Stop")
     page.goto(save(page, tmp_path).as_uri())
     expect(page.locator("#header")).to_contain_text("1,000 nodes")
+
+
+def test_free_play_takes_a_fee(page, site):
+    load(page, site + "#scenario=free-play")
+    page.get_by_role("tab", name="Payments").click()
+    page.locator("input[name=fee]").fill("0.25")
+    press(page, "Pay")
+    expect(page.locator("#details")).to_contain_text("0.25")

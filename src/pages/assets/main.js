@@ -14,7 +14,7 @@ import { drawLesson } from "./lessons/lesson.js";
 import { lessonList } from "./lessons/lesson-list.js";
 import { loadLanguage } from "./common/language.js";
 import { leadPhones } from "./lessons/phones.js";
-import { applyView, restoreView } from "./lessons/views.js";
+import { applyView, restoreView, toggleView } from "./lessons/views.js";
 import { networkControls, networkTitle } from "./dashboard/network-controls.js";
 import { listenToPresenter } from "./lessons/presenter.js";
 import { drawScrubber } from "./dashboard/scrubber.js";
@@ -174,7 +174,11 @@ function update(records) {
       tree.follow();
       // In the next lab, the number belongs to another node.
       if (!before) selectLinkedNode();
-      else if (transport.isLocal) checkAccess();
+      else if (transport.isLocal) {
+        if (view.prefersDashboard) toggleView(view);
+        render(byId("toast"));
+        checkAccess();
+      }
     } else {
       // The toast may have a student's old name.
       render(byId("toast"));

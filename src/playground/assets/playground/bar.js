@@ -40,6 +40,7 @@ export function bar(lab, edit) {
       "span.state",
       { role: "status" },
       run && !run.scenario.name && h("span.badge", null, tr("Edited scenario")),
+      h("span.badge.warn.reminder", null, tr("Save the run to hand it in.")),
       starting && h("span.badge", null, tr("Starting")),
       !starting && run?.isStopped && h("span.badge.warn", null, tr("The run has stopped.")),
     ),

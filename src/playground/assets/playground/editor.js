@@ -86,6 +86,7 @@ export class Editor {
   }
 
   async #share() {
+    this.#link = "";
     try {
       this.#link = new URL(await addressOf(this.#scenario), location.href).href;
       this.#kept = this.#field.value;
@@ -96,6 +97,12 @@ export class Editor {
     }
     this.draw();
     this.dialog.querySelector("input")?.select();
+    // The link stays, because a learner may want help with the error.
+    const link = this.#link;
+    if (!link) return;
+    const refusal = await this.lab.check(this.#scenario);
+    if (this.dialog.open && this.#link === link) this.lab.refusal = refusal;
+    this.draw();
   }
 
   #examples() {

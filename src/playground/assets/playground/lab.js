@@ -6,6 +6,9 @@ import { built_in } from "./simulator.js";
 
 /** @typedef {import("./address.js").Scenario} Scenario */
 
+/** A scenario that has neither started nor failed after this time counts as valid. */
+const CHECK_MS = 10_000;
+
 export class Lab {
   /** @type {Run | null} */
   run = null;
@@ -42,6 +45,15 @@ export class Lab {
   /** @param {string} name */
   openBuiltIn(name) {
     return this.open({ name, text: built_in(name) ?? "" });
+  }
+
+  /** Returns the scenario's error, and leaves the present run alone. @param {Scenario} scenario */
+  async check(scenario) {
+    const run = new Run(scenario, () => {});
+    setTimeout(() => run.close(), CHECK_MS);
+    await run.send({ type: "start", module: this.module, text: scenario.text });
+    run.close();
+    return run.failure;
   }
 
   stop() {
