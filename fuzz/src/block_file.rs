@@ -27,12 +27,16 @@ pub fn run(data: &[u8]) {
         u64::from(MAX_BLOCK_SIZE) + 4096,
         || read(BlockFileReader::new(file, magic, MAX_BLOCK_SIZE)),
     );
-    let mut again = Vec::new();
+    let mut rest = file;
     for block in &blocks {
+        let mut again = Vec::new();
         write_record(&mut again, magic, &block.to_bytes()).expect("writing to a Vec cannot fail");
+        // Only zeros may stand between records.
+        let gap = rest.iter().take_while(|byte| **byte == 0).count();
+        rest = rest[gap..]
+            .strip_prefix(&again[..])
+            .expect("records round-trip");
     }
-    assert!(file.starts_with(&again), "records do not round-trip");
-    let rest = &file[again.len()..];
     match &error {
         None => assert!(
             rest.iter().all(|byte| *byte == 0),
@@ -91,6 +95,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
             "other-magic",
             [&[0xf9, 0xbe, 0xb4, 0xd9][..], &first[4..]].concat(),
         ),
+        ("zeros-between", [&first[..], &[0; 9], &first].concat()),
     ]
     .into_iter()
     .zip([255_u8, 0, 6, 63].into_iter().cycle())
