@@ -30,8 +30,11 @@ def ip(private_network):
     def run(command):
         subprocess.run(["ip", *command.split()], check=True)
 
-    run("link add room up type veth peer name router")
-    run("link set router up")
+    run("link add room type veth peer name router")
+    for name in ("room", "router"):
+        # An IPv6 address would appear a second or two later, and Chromium would abort its requests.
+        run(f"link set {name} addrgenmode none")
+        run(f"link set {name} up")
     yield run
     run("link delete room")
 
