@@ -1,7 +1,7 @@
 //! Signs the payments and mines the blocks of a simulation.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use quarry_core::consensus::{
     BLOCK_VERSION, ChainSpec, RuleError, SpendContext, check_transaction_inputs, height_push,
@@ -181,7 +181,7 @@ impl Ledger {
     /// Returns each valid payment together with its unconfirmed ancestors, which have lower numbers.
     fn packages(&self, mut coins: Coins, waiting: &[usize]) -> Vec<BTreeSet<usize>> {
         let mut packages: Vec<BTreeSet<usize>> = Vec::new();
-        let mut positions: HashMap<_, usize> = HashMap::new();
+        let mut positions: BTreeMap<_, usize> = BTreeMap::new();
         for &number in waiting {
             let (tx, _) = &self.payments[number];
             if coins.check(&self.spec, tx).is_err() {
