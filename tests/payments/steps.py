@@ -1,0 +1,333 @@
+"""The steps of the random walk."""
+
+import random
+import shutil
+import signal
+import time
+from collections import Counter
+from collections.abc import Callable
+from pathlib import Path
+
+import checks
+from ledger import COIN, NOBODY, Chain
+from network import Network
+from nodes import TIMEOUT, Failure, Node, Wallet, pause, wait_for
+from payment import Payment
+
+WALLET_FILES = ["wallet.json", "wallet.json.sent", "wallet.json.history"]
+# A node counts as synced while it is at most this many blocks behind.
+SYNC_TOLERANCE = 6
+
+
+class Walk:
+    def __init__(self, binary: str, path: Path, seed: int) -> None:
+        self.random, self.network = random.Random(seed), Network(binary, path)
+        self.ledger = self.network.ledger
+        self.log: list[str] = []
+        self.outcomes: Counter[str] = Counter()
+        self.steps: Counter[str] = Counter()
+        self.amounts: set[int] = set()
+        self.nodes: list[Node] = []
+        # A fourth node, which has the recovery phrase of another one.
+        self.twin: Node | None = None
+        # The payments, and the sender of each transaction, since the last healing.
+        self.payments: list[Payment] = []
+        self.senders: dict[str, Node] = {}
+
+    def run(self, payments: int) -> None:
+        """Takes each kind of step once, and then random steps until enough payments are reported."""
+        weights: dict[Callable[[Node], None], int] = {
+            self.pay_in_turn: 10, self.pay_at_once: 20, self.pay_from_address: 4,
+            self.leave_tiny_change: 3, self.pay_alone: 3, self.pay_stopped: 2, self.pay_syncing: 1,
+            self.pay_on_two_machines: 2, self.interrupt: 2, self.interrupt_stopped: 1, self.merge: 2,
+            self.mine: 14, self.cut: 6, self.fork: 4, self.lower_height: 1, self.kill: 2,
+            self.move_wallet: 1, self.restore_phrase: 1,
+        }  # fmt: skip
+        self.set_up()
+        # The fork comes first, while every wallet has old rewards to spare.
+        steps = [self.fork, *self.random.sample([it for it in weights if it != self.fork], 17)]
+        steps += self.random.choices(list(weights), list(weights.values()), k=payments)
+        for number, step in enumerate(steps):
+            if number >= len(weights) and self.outcomes["reported"] >= payments:
+                break
+            node = self.random.choice(self.nodes)
+            self.log.append(f"{step.__name__} {node}")
+            self.steps[step.__name__] += 1
+            step(node)
+            if len(self.payments) > 150:
+                self.heal()
+        self.heal()
+        if self.outcomes["reported"] < payments:
+            raise Failure(f"only {self.outcomes['reported']} payments were reported")
+
+    def set_up(self) -> None:
+        for wallet in [Wallet("alice"), Wallet("bob"), Wallet("carol", "a passphrase")]:
+            node = self.network.add(wallet)
+            node.new_address()
+            node.new_address()
+            self.ledger.owners |= dict.fromkeys(wallet.addresses, wallet.name)
+            self.nodes.append(node)
+            self.network.start(node)
+        self.phrases = {it.wallet.name: it.run("wallet", "phrase") for it in self.nodes}
+        self.network.link()
+        for address in [address for node in self.nodes for address in node.wallet.addresses]:
+            self.network.mine(self.nodes[0], 3, address)
+        self.healed = self.chain(self.nodes[0])
+
+    def chain(self, node: Node) -> Chain:
+        return Chain(self.ledger, node.tip())
+
+    def other(self, node: Node) -> Node:
+        return self.random.choice([it for it in self.nodes if it.wallet is not node.wallet])
+
+    def payment(self, node: Node, amount: int = 0, source: str | None = None) -> Payment:
+        """Plans a payment. Its amount is unique, so that the ledger can count its arrivals."""
+        most = self.random.choices([COIN, 10 * COIN, 60 * COIN, 400 * COIN], [8, 8, 3, 1])[0]
+        amount = amount or self.random.randrange(most // 100, most)
+        while amount in self.amounts:
+            amount -= 1
+        self.amounts.add(amount)
+        address = self.random.choice(self.other(node).wallet.addresses)
+        mempool = self.ledger.read_mempool(node) if node.process else set()
+        return Payment(node, address, amount, source, node.tip(), mempool)
+
+    def send(self, *payments: Payment, interrupt_after: float | None = None) -> None:
+        for payment in payments:
+            payment.begin()
+        if interrupt_after is not None:
+            pause(interrupt_after)
+            payments[0].interrupt()
+        for payment in payments:
+            payment.finish()
+            self.log.append(f"  {payment}")
+            self.outcomes["interrupted"] += payment.is_interrupted
+            if payment.txid:
+                self.outcomes["reported"] += 1
+                self.record(payment.node, payment.txid)
+            elif not payment.is_interrupted:
+                self.outcomes["refused"] += 1
+        for payment in payments:
+            payment.others = set(self.senders)
+        self.payments += payments
+
+    def record(self, node: Node, txid: str) -> None:
+        self.senders[txid] = node
+        if node.process and txid not in self.ledger.transactions:
+            self.ledger.add(node.rpc("gettransaction", txid, True, True)["decoded"])
+
+    def start(self, node: Node) -> None:
+        self.network.start(node)
+        for txid in [txid for txid, sender in self.senders.items() if sender is node]:
+            self.record(node, txid)
+        self.network.link()
+
+    def restore(self, original: Node) -> Node:
+        """Restores the recovery phrase in a new data directory, on the same side of any cut."""
+        node = self.network.add(original.wallet, self.network.sides[original])
+        node.run("restore-wallet", stdin=self.phrases[node.wallet.name])
+        return node
+
+    def remove(self, node: Node) -> None:
+        self.network.stop(node, signal.SIGKILL)
+        del self.network.sides[node]
+        shutil.rmtree(node.path)
+
+    def pay_in_turn(self, node: Node) -> None:
+        for _ in range(1 if node.wallet.passphrase else self.random.randint(1, 4)):
+            self.send(self.payment(node))
+
+    def pay_at_once(self, node: Node) -> None:
+        # Unlocking an encrypted wallet is slow by design.
+        count = 2 if node.wallet.passphrase else self.random.randint(2, 16)
+        self.send(*(self.payment(payer) for payer in [node] * count + [self.other(node)]))
+
+    def pay_from_address(self, node: Node) -> None:
+        self.send(self.payment(node, source=self.random.choice(node.wallet.addresses)))
+
+    def leave_tiny_change(self, node: Node) -> None:
+        """Pays a little less than the oldest coins are worth."""
+        payment = self.payment(node)
+        payment.others = set(self.senders)
+        coins = checks.available_coins(payment, self.chain(node), self.senders)
+        oldest = min((coin.origin for coin in coins if coin.value > COIN), default=0)
+        amount = sum(coin.value for coin in coins if coin.origin <= oldest)
+        self.send(self.payment(node, max(0, amount - self.random.randint(1, 545))))
+
+    def pay_alone(self, node: Node) -> None:
+        self.network.isolate(node)
+        self.pay_in_turn(node)
+
+    def pay_stopped(self, node: Node) -> None:
+        self.network.stop(node)
+        self.pay_in_turn(node)
+        self.network.mine(self.other(node), self.random.randint(1, 4))
+        self.start(node)
+
+    def pay_syncing(self, node: Node) -> None:
+        """A restored wallet pays as soon as its node has the headers of the chain."""
+        if self.twin:
+            self.heal()
+        # With these blocks, the wallet has the same coins at every tip that counts as synced.
+        for _ in range(SYNC_TOLERANCE + 1):
+            node.rpc("generateblock", NOBODY, [])
+        self.network.sync(node)
+        twin = self.twin = self.restore(node)
+        self.network.start(twin)
+        twin.rpc("setlinks", [{"peer": "*", "latency": 100}])
+        payment, height = self.payment(twin), node.header()["height"]
+        payment.tip = node.tip()
+        self.network.allow(self.network.running())
+        wait_for("the headers", lambda: twin.rpc("getblockchaininfo")["headers"] == height)
+        self.send(payment)
+        twin.rpc("setlinks", [])
+        self.network.link()
+
+    def pay_on_two_machines(self, node: Node) -> None:
+        if not self.twin:
+            self.twin = self.restore(node)
+            self.start(self.twin)
+        pair = [it for it in self.network.sides if it.wallet is self.twin.wallet]
+        self.send(*map(self.payment, pair))
+
+    def interrupt_sends(self, node: Node) -> None:
+        """Times one payment, and interrupts two more at random moments of that time."""
+        payment, start = self.payment(node), time.monotonic()
+        self.send(payment)
+        duration = time.monotonic() - start
+        for _ in range(2):
+            self.send(self.payment(node), interrupt_after=self.random.uniform(0, duration))
+
+    def interrupt(self, node: Node) -> None:
+        self.interrupt_sends(node)
+        self.interrupt_sends(self.nodes[0 if node.wallet.passphrase else -1])
+
+    def interrupt_stopped(self, node: Node) -> None:
+        self.network.stop(node)
+        self.interrupt_sends(node)
+        self.start(node)
+
+    def merge(self, node: Node) -> None:
+        if self.random.random() < 0.3:
+            self.network.stop(node)
+        limit = f"--up-to={self.random.choice([1, 10, 100])}"
+        for txid in node.json("wallet", "consolidate", limit)["txids"]:
+            self.log.append(f"  {node} merges coins ({txid})")
+            self.record(node, txid)
+        if not node.process:
+            self.start(node)
+
+    def mine(self, node: Node) -> None:
+        self.network.mine(node, 1, self.random.choice(node.wallet.addresses))
+
+    def cut(self, _: Node) -> None:
+        self.network.link({node: self.random.randrange(2) for node in self.network.sides})
+
+    def fork(self, node: Node) -> None:
+        """A miner pays after finding a block, which then loses."""
+        rival = self.other(node)
+        self.network.link({node: self.network.sides[rival]})
+        self.network.isolate(node)
+        self.mine(node)
+        self.send(self.payment(node))
+        self.network.mine(rival, 2)
+        self.network.link({node: self.network.sides[rival]})
+        self.check_losses(self.chain(node))
+
+    def lower_height(self, node: Node) -> None:
+        """A node pays on a slow, easy branch, which loses to a shorter one with more work."""
+        rival = self.other(node)
+        self.network.link({node: self.network.sides[rival]})
+        self.network.isolate(node)
+        self.network.mine(rival, 8)
+        self.pay_in_turn(node)
+        self.network.wait_for_clock(rival.header()["time"] + 3)
+        self.network.mine(node, 9, node.wallet.addresses[0])
+        self.pay_in_turn(node)
+        height = node.header()["height"]
+        self.network.link({node: self.network.sides[rival]})
+        self.outcomes["reorgs to a lower height"] += node.header()["height"] < height
+
+    def kill(self, node: Node) -> None:
+        self.pay_in_turn(node)
+        self.network.stop(node, signal.SIGKILL)
+        if self.random.random() < 0.5:
+            self.send(self.payment(node))
+        self.start(node)
+
+    def move_wallet(self, node: Node) -> None:
+        """Moves a wallet with a payment that no other node has."""
+        self.pay_alone(node)
+        self.network.stop(node)
+        old = node.path
+        node.use_new_directory(self.network.new_path(node.wallet))
+        for name in WALLET_FILES:
+            shutil.copy(old / name, node.path)
+        self.network.sides[node] = self.network.sides[self.other(node)]
+        self.start(node)
+
+    def restore_phrase(self, node: Node) -> None:
+        """Continues with a wallet that has only the recovery phrase of this one."""
+        self.heal(replace=node)
+
+    def check_losses(self, chain: Chain) -> None:
+        for payment in self.payments:
+            checks.check_safest_coins(chain, payment, self.senders)
+
+    def mine_until_no(self, errors: Callable[[Chain], list[str]]) -> Chain:
+        """Lets the nodes confirm what they have, without submitting any transaction again."""
+        start = time.monotonic()
+        while (elapsed := time.monotonic() - start) < TIMEOUT:
+            nodes = self.network.running()
+            self.network.mine(max(nodes, key=lambda node: len(node.rpc("getrawmempool"))))
+            chain = self.chain(nodes[0])
+            if not (remaining := errors(chain)):
+                return chain
+            pause(elapsed / 10)
+        raise Failure("\n".join(remaining))
+
+    def undecided(self, chain: Chain) -> list[str]:
+        self.check_losses(chain)
+        return [
+            f"{txid} of {node} is valid, but does not confirm"
+            for txid, node in self.senders.items()
+            if txid not in chain.heights and not chain.excludes(txid)
+        ]
+
+    def history_errors(self, chain: Chain) -> list[str]:
+        for payment in self.payments:
+            checks.check_report(chain, payment, self.senders)
+        nodes = self.network.sides
+        return [error for it in nodes for error in checks.history_errors(chain, it, self.senders)]
+
+    def heal(self, replace: Node | None = None) -> None:
+        """Links all nodes, lets every transaction confirm that can, and checks the invariants."""
+        self.log.append("heal")
+        self.steps["heal"] += 1
+        self.network.link(dict.fromkeys(self.network.sides, 0))
+        chain = self.mine_until_no(lambda it: self.undecided(it) or self.history_errors(it))
+        for txid in self.senders:
+            checks.check_conflict(chain, self.healed, txid, self.senders)
+        for txid in (payment.txid for payment in self.payments if payment.txid):
+            loss = "lost without safer coins" if chain.lacks_reward(txid) else "lost by conflict"
+            self.outcomes["arrived" if txid in chain.heights else loss] += 1
+        for node in self.network.sides:
+            checks.check_balance(chain, node)
+        if self.twin:
+            self.remove(self.twin)
+        self.check_stopped_and_restored(chain, replace or self.random.choice(self.nodes), replace)
+        self.healed, self.twin, self.payments, self.senders = chain, None, [], {}
+
+    def check_stopped_and_restored(self, chain: Chain, node: Node, replace: Node | None) -> None:
+        self.network.stop(node)
+        checks.check_balance(chain, node)
+        for error in checks.history_errors(chain, node, self.senders):
+            raise Failure(f"without a node, {error}")
+        restored = self.restore(node)
+        self.start(restored)
+        checks.check_balance(chain, restored)
+        if replace:
+            self.nodes[self.nodes.index(node)] = restored
+            self.remove(node)
+        else:
+            self.remove(restored)
+            self.start(node)
