@@ -8,12 +8,14 @@ import argparse
 import itertools
 import json
 import os
+import shutil
 import statistics
 import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
+from decimal import Decimal
 from pathlib import Path
 
 from blocks import COIN, Miner
@@ -44,13 +46,19 @@ class Quarry:
         cookie = self.path / "long/.cookie"
         return running([*self.command, "up", *flags], "--rpc-listen=127.0.0.1:", cookie)
 
-    def time(self, *words: str) -> None:
+    def time(self, condition: str, *words: str) -> None:
         times = []
         for _ in range(RUNS):
             start = time.monotonic()
             self.run(*words)
             times.append(time.monotonic() - start)
-        report(words[0], f"{statistics.median(times):.3f} s, at most {max(times):.3f} s")
+        result = f"{statistics.median(times):.3f} s, at most {max(times):.3f} s"
+        report(f"{words[0]} {condition}", result)
+
+    def time_commands(self, condition: str) -> None:
+        self.time(condition, "get-balance")
+        # Only the oldest rewards can pay this, and the reorg keeps them.
+        self.time(condition, "send", "--to", OTHER_ADDRESS, "--amount", "120")
 
     def disk(self, pattern: str) -> str:
         return f"{sum(file.stat().st_size for file in self.path.glob(pattern)) >> 20} MiB"
@@ -86,9 +94,22 @@ def import_chain(quarry: Quarry, length: int) -> Miner:
     return miner
 
 
+def measure_without_node(original: Quarry, balance: int) -> None:
+    """Uses a copy, because `send` mines a block, and the node's first load is still to come."""
+    with tempfile.TemporaryDirectory() as path:
+        shutil.copytree(original.path, path, dirs_exist_ok=True)
+        quarry = Quarry(original.command[0], Path(path))
+        with timed("first load of the wallet without a node"):
+            result = json.loads(quarry.run("--json", "get-balance"), parse_float=Decimal)
+        if (found := result["balance"] * COIN) != balance:
+            raise SystemExit(f"without a node, the wallet has {found} satoshis, not {balance}")
+        quarry.time_commands("without a node")
+
+
 def measure(quarry: Quarry, length: int) -> None:
     miner = import_chain(quarry, length)
     balance = sum(map(miner.subsidy, range(1, length + 1)))
+    measure_without_node(quarry, balance)
     wallet = quarry.path / "wallet.json"
     hidden = wallet.rename(quarry.path / "hidden")
     with quarry.up() as node:
@@ -105,9 +126,7 @@ def measure(quarry: Quarry, length: int) -> None:
     with quarry.up() as node:
         check_balance(node, balance)
         report("from a restart until the wallet answers", f"{time.monotonic() - start:.2f} s")
-        quarry.time("get-balance")
-        # Only the oldest rewards can pay this, and the reorg keeps them.
-        quarry.time("send", "--to", OTHER_ADDRESS, "--amount", "120")
+        quarry.time_commands("with a node")
         read_headers(node, length)
         report("peak memory with the wallet", node.peak())
         lost = sum(map(miner.subsidy, range(length - REORG_DEPTH + 1, length + 1)))
