@@ -183,7 +183,7 @@ calibrate: ## Check the symmetry, intervals and theories of results, in CASES (3
 	QUARRY_CALIBRATE_CASES=$(or $(CASES),320) QUARRY_CALIBRATE_FIRST=$(or $(FIRST),1) \
 	  $(CARGO) test $(call only,lab) --lib -- --ignored --nocapture statistics_are_calibrated
 
-chaos: chaos-network chaos-dashboard chaos-class chaos-jobs ## Run the random walks and the parallel CI jobs
+chaos: chaos-network chaos-payments chaos-dashboard chaos-class chaos-jobs ## Run the random walks and the parallel CI jobs
 
 chaos-class: #- A random walk over the life of a class: STEPS (2000) from SEED (1)
 	@deploy/setup tests
@@ -205,6 +205,13 @@ chaos-network: #- Random walks on node processes: SEEDS (20) of STEPS (250) from
 	QUARRY_CHAOS_SEEDS=$(or $(SEEDS),20) QUARRY_CHAOS_STEPS=$(or $(STEPS),250) QUARRY_CHAOS_FIRST=$(or $(FIRST),1) \
 	  QUARRY_CHAOS_JOBS=$(or $(JOBS),5) QUARRY_CHAOS_LOG='$(LOG)' \
 	  $(CARGO) test $(TEST_BUILD) --test chaos -- --nocapture --test-threads 1 _walk_
+
+chaos-payments: #- Pay through the command line on the release binary: SEEDS (20) random walks of PAYMENTS (500) from seed FIRST (1), JOBS (3) at once; then four miners
+	@deploy/setup tests
+	$(CARGO) build --release --locked
+	python3 -B tests/payments/walk.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" --seeds $(or $(SEEDS),20) \
+	  --payments $(or $(PAYMENTS),500) --first $(or $(FIRST),1) --jobs $(or $(JOBS),3)
+	python3 -B tests/payments/miners.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" --payments 1000
 
 fuzz: ## Fuzz each target for SECONDS (60); TARGET="wire_messages" selects one
 	@deploy/setup

@@ -58,17 +58,18 @@ impl CliError {
     }
 
     /// Makes the suggested commands in the message runnable, and suggests `doctor` after a database
-    /// failure. The argument holds the full command lines of `doctor`, `reindex` and `up` for the
-    /// current data directory.
-    pub(crate) fn with_advice(self, [doctor, reindex, up]: &[String; 3]) -> Self {
-        // The lower layers do not know the user's --datadir and --chain flags.
-        let error = self.map_message(|text| {
-            text.replace("`quarry reindex`", &format!("`{reindex}`"))
-                .replace("`quarry up`", &format!("`{up}`"))
+    /// failure. `program` and `with_wallet` are `quarry` with the user's flags, and a space.
+    pub(crate) fn with_advice(self, program: &str, with_wallet: &str) -> Self {
+        // The lower layers do not know the user's --datadir, --chain and --wallet flags.
+        let error = self.map_message(|mut text| {
+            for words in ["reindex`", "up`"] {
+                text = text.replace(&format!("`quarry {words}"), &format!("`{program}{words}"));
+            }
+            text.replace("`quarry wallet ", &format!("`{with_wallet}wallet "))
         });
         match error {
             Self::Database(text) => Self::Database(format!(
-                "{text}\nto diagnose the problem and get a fix, run\n  {doctor}"
+                "{text}\nto diagnose the problem and get a fix, run\n  {program}doctor"
             )),
             other => other,
         }
@@ -144,8 +145,17 @@ mod tests {
     use super::*;
 
     fn suggests_doctor(error: CliError) -> bool {
-        let commands = ["DOCTOR", "REINDEX", "UP"].map(str::to_owned);
-        error.with_advice(&commands).to_string().ends_with("DOCTOR")
+        let error = error.with_advice("QUARRY ", "");
+        error.to_string().ends_with("QUARRY doctor")
+    }
+
+    #[test]
+    fn suggested_commands_get_the_flags_of_the_user() {
+        let error = CliError::failure("`quarry up`, `quarry wallet consolidate`");
+        assert_eq!(
+            error.with_advice("q -d ", "q -d -w ").to_string(),
+            "`q -d up`, `q -d -w wallet consolidate`"
+        );
     }
 
     #[test]

@@ -7,8 +7,10 @@
 //! | `term` | output, progress bars, status line, keyboard and passphrase prompts |
 //! | `context` | data directory, settings and chain spec of a command |
 //! | `foreground`, `detach` | runtime, signals and log of `up` and `network`; their `--detach` |
-//! | `backend`, `funds` | chain and balance queries, over RPC or on the database |
-//! | `wallet_access` | opening, creating and unlocking the wallet |
+//! | `backend` | chain queries, over RPC or on the database |
+//! | `wallet_access` | opening, creating and unlocking the wallet file |
+//! | `wallet_client` | the wallet's RPC methods, in a node or in this process |
+//! | `interrupts` | signals that wait for a payment's receipt |
 //! | `block_json` | JSON forms of a block |
 //! | `error` | errors and exit codes |
 
@@ -21,9 +23,10 @@ mod context;
 mod detach;
 mod error;
 mod foreground;
-mod funds;
+mod interrupts;
 mod term;
 mod wallet_access;
+mod wallet_client;
 
 use std::ffi::OsString;
 

@@ -1,20 +1,13 @@
 //! Opens, creates and unlocks the wallet selected by `--wallet`.
 
-use std::path::Path;
-
 use quarry_core::keys::Address;
-use quarry_core::os::signals::DeferredSignals;
 use quarry_core::primitives::PubkeyHash;
-use quarry_node::node::shell_word;
-use quarry_node::rpc::{Client, ClientError, code};
-use quarry_node::wallet::{FeeRate, Wallet, WalletError};
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use quarry_node::rpc::Client;
+use quarry_node::wallet::{Wallet, WalletError};
+use serde_json::json;
 
-use super::backend::rpc_failure;
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
-use super::term::passphrase::Secret;
 
 /// Opens the wallet, which must exist.
 pub(crate) fn open(context: &Context) -> CliResult<Wallet> {
@@ -26,6 +19,14 @@ pub(crate) fn open(context: &Context) -> CliResult<Wallet> {
         )),
         other => CliError::failure(other),
     })
+}
+
+/// Fails as [`open`] does if the wallet does not exist. Opening a large wallet takes much longer.
+pub(crate) fn check_exists(context: &Context) -> CliResult {
+    if context.wallet_file.exists() {
+        return Ok(());
+    }
+    open(context).map(drop)
 }
 
 /// Opens the wallet, or returns `None` if it does not exist.
@@ -52,23 +53,14 @@ pub(crate) fn open_or_create(context: &Context) -> CliResult<Wallet> {
     }
 }
 
-/// Loads the selected wallet in the running node if necessary, and returns a client for that
-/// wallet's RPC endpoint.
-pub(crate) fn load_in_node(context: &Context, client: Client) -> CliResult<Client> {
-    let name = context.wallet.as_deref().unwrap_or_default();
-    note_if_default_joins(context, &client);
-    match client.call("loadwallet", json!([name])) {
-        // `loadwallet` also succeeds for a default wallet that was already loaded.
-        Ok(_) if name.is_empty() => {}
-        Ok(_) => context.out.note(format_args!(
-            "note: the node has loaded the wallet '{name}'; while several wallets are loaded, \
-             RPC clients must specify one; to unload it, run `{}`",
-            context.command(&format!("rpc unloadwallet {}", shell_word(Path::new(name))))
-        )),
-        Err(error) if error.code() == Some(code::WALLET_ALREADY_LOADED) => {}
-        Err(error) => return Err(error).or_fail(),
+/// Tells the owner of a new wallet about its recovery phrase, without showing the words.
+pub(crate) fn note_recovery_phrase(context: &Context) {
+    if !context.is_ephemeral() {
+        context.out.note(format_args!(
+            "note: this is a new wallet; write down its recovery phrase, which `{}` shows",
+            context.wallet_command("wallet phrase")
+        ));
     }
-    Ok(client.for_wallet(name))
 }
 
 /// Call this before the node loads the selected wallet. Warns if that is the default wallet, and
@@ -95,17 +87,22 @@ pub(crate) fn note_if_default_joins(context: &Context, client: &Client) {
 pub(crate) fn unlock(context: &Context, wallet: &mut Wallet) -> CliResult {
     if wallet.is_locked() {
         let passphrase = context.passphrase.existing()?;
-        let hint = match passphrase.as_str() {
-            "" => "; the given passphrase is empty",
-            text if text.trim() != text => {
-                "; the given passphrase starts or ends with white space, which counts"
-            }
-            _ => "",
-        };
         let unlocked = wallet.unlock(&passphrase).or_fail();
-        unlocked.map_err(|error| error.map_message(|text| text + hint))?;
+        unlocked.map_err(|error| with_passphrase_hint(error, &passphrase))?;
     }
     Ok(())
+}
+
+/// Adds to the error of an unlock what is unusual about the passphrase.
+pub(crate) fn with_passphrase_hint(error: CliError, passphrase: &str) -> CliError {
+    let hint = match passphrase {
+        "" => "; the given passphrase is empty",
+        text if text.trim() != text => {
+            "; the given passphrase starts or ends with white space, which counts"
+        }
+        _ => "",
+    };
+    error.map_message(|text| text + hint)
 }
 
 /// Generates an address for the selected network. Only the wallet's first address on a network
@@ -149,74 +146,5 @@ pub(crate) fn check_owned(
             context.wallet_command("list-addresses")
         ))),
         None => Ok(()),
-    }
-}
-
-/// Formats a fee rate as the RPC methods take it.
-pub(crate) fn per_byte(rate: FeeRate) -> String {
-    let rate = rate.units_per_kilobyte();
-    format!("{}.{:03}", rate / 1000, rate % 1000)
-}
-
-/// Unlock timeout of the node's wallet, in seconds. It matters only if relocking after the payment
-/// fails.
-const UNLOCK_SECONDS: u64 = 60;
-
-/// Maximum number of unlock attempts per payment. A concurrent `send` may relock the wallet between
-/// our unlock and our payment.
-const UNLOCK_TRIES: u32 = 2;
-
-/// Calls methods that sign, and unlocks the node's wallet for each call if necessary.
-pub(crate) struct Signer<'a> {
-    context: &'a Context,
-    client: &'a Client,
-    /// Kept, so that the user is asked only once.
-    passphrase: Option<Secret>,
-}
-
-impl<'a> Signer<'a> {
-    pub(crate) const fn new(context: &'a Context, client: &'a Client) -> Self {
-        Self {
-            context,
-            client,
-            passphrase: None,
-        }
-    }
-
-    /// Returns the method's result, or fails if the wallet cannot be unlocked.
-    pub(crate) fn call<T: DeserializeOwned>(
-        &mut self,
-        method: &str,
-        params: &Value,
-    ) -> CliResult<Result<T, ClientError>> {
-        let client = self.client;
-        let is_locked = |response: &Result<T, ClientError>| {
-            response
-                .as_ref()
-                .is_err_and(|error| error.code() == Some(code::WALLET_UNLOCK_NEEDED))
-        };
-        let mut response = client.get(method, params.clone());
-        if !is_locked(&response) {
-            return Ok(response);
-        }
-        let passphrase = match &mut self.passphrase {
-            Some(known) => known,
-            unknown => unknown.insert(self.context.passphrase.existing()?),
-        };
-        // An interrupt must not leave the wallet unlocked.
-        let _deferred = DeferredSignals::start().or_fail()?;
-        for _ in 0..UNLOCK_TRIES {
-            let unlock = json!([passphrase.as_str(), UNLOCK_SECONDS]);
-            client
-                .call("walletpassphrase", unlock)
-                .map_err(rpc_failure)?;
-            response = client.get(method, params.clone());
-            if !is_locked(&response) {
-                break;
-            }
-        }
-        // If this fails, the unlock timeout relocks the wallet.
-        let _ = client.call("walletlock", json!([]));
-        Ok(response)
     }
 }

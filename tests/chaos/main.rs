@@ -103,6 +103,15 @@ fn network_walk_converges_without_polls_or_penalties() {
     assert!(failed.is_empty(), "seeds that failed: {failed:?}");
 }
 
+/// The short run of `make chaos-payments`.
+#[test]
+fn payments_arrive_exactly_once_with_fixed_seeds() {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/payments/walk.py");
+    let mut walk = harness::command("python3");
+    let summary = harness::stdout_of(walk.args(["-B", script, "--quarry", harness::binary()]));
+    println!("{summary}");
+}
+
 fn run_and_print(seed: u64, options: &Options) -> Outcome {
     let started = Instant::now();
     let outcome = walk::run(seed, options);

@@ -16,6 +16,8 @@ mod kept_alive;
 mod network;
 mod ordinary_input;
 #[cfg(target_os = "linux")]
+mod payment_fate;
+#[cfg(target_os = "linux")]
 mod pid_namespace;
 #[cfg(target_os = "linux")]
 mod pod;

@@ -96,13 +96,10 @@ fn consolidate_merges_small_coins_of_an_encrypted_wallet() {
     datadir.set("QUARRY_PASSPHRASE", "correct horse");
     datadir.run(&["create-wallet", "--encrypt"]).ok();
     datadir.run(&["mine", "800"]).ok();
-    datadir
-        .run(&["wallet", "consolidate"])
-        .fails(1, &["no node is running"]);
     let _node = datadir.up(&["--no-mine"]);
     let to = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
     // The 700 mature rewards are worth 14,328.125.
-    send(&datadir, to, "--amount 14328").fails(1, &["quarry wallet consolidate"]);
+    send(&datadir, to, "--amount 14328").fails(1, &["--datadir", "regtest wallet consolidate`"]);
     let descriptors = datadir.json(&["rpc", "listdescriptors"]);
     datadir
         .run(&["wallet", "consolidate", "--fee-rate", "200"])

@@ -138,18 +138,23 @@ folder_of_late_name() {
 }
 
 # Each payment is confirmed, as every node sees it, and its receiver's wallet has got it. The address's balance would not
-# tell: the receiver may have paid with just that coin. One that is gone, because it spent the reward of a block that lost,
-# is made again.
+# tell: the receiver may have paid with just that coin.
 payments_confirmed() {
     local i next witness confirmed='"confirmations": *[1-9]'
     for ((i = 1; i <= nodes; i++)); do
-        node "$i" rpc getrawtransaction "${payments[i]}" > /dev/null || pay "$i"
         for ((witness = 1; witness <= nodes; witness++)); do
             [[ $(node "$witness" rpc getrawtransaction "${payments[i]}" 1) =~ $confirmed ]] || return 1
         done
         next=$((i % nodes + 1))
-        # Twice as much where one that was made again came after all.
-        [[ $(node "$next" rpc getreceivedbyaddress "${addresses[next]}") == [1-9]* ]] || return 1
+        [[ $(node "$next" rpc getreceivedbyaddress "${addresses[next]}") == 1.25* ]] || return 1
+    done
+}
+
+# Each node has a reward with three confirmations, so that it need not pay from a block that may still lose.
+each_has_old_coins() {
+    local i
+    for ((i = 1; i <= nodes; i++)); do
+        [[ $(node "$i" rpc getbalance '*' 3) == [1-9]* ]] || return 1
     done
 }
 
@@ -270,6 +275,7 @@ wait_for 60 "a late joiner has their $late blocks" height_at_least 5 "$late"
 wait_for 90 "all are healthy" healthy 1 2 3 4 5
 wait_for 60 "each is connected to the four others" connected
 wait_for $((spacing * 120)) "each has mined" each_has_mined
+wait_for $((spacing * 120)) "each has a reward with three confirmations" each_has_old_coins
 wait_for $((spacing * 15)) "all have one tip" agree
 
 for ((i = 1; i <= nodes; i++)); do

@@ -26,6 +26,7 @@ pub(super) const GET_BALANCE: &str = "Examples:
 
 pub(super) const SEND: &str = "Examples:
   quarry send --to RECIPIENT --amount 1.5
+  quarry send --to RECIPIENT --amount 1.5 --wait 3
   quarry send --from SENDER --to RECIPIENT --amount 1.5 --fee-rate 2.5";
 
 pub(super) const UP: &str = "Examples:
@@ -109,6 +110,7 @@ pub(super) const RESTORE_WALLET: &str = "Example:
   quarry restore-wallet --encrypt";
 
 pub(super) const WALLET: &str = "Examples:
+  quarry wallet history
   quarry wallet phrase
   quarry wallet passphrase
   quarry wallet consolidate";

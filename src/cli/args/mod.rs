@@ -227,7 +227,7 @@ pub(crate) enum Command {
     /// Restore a wallet from its recovery phrase (prompted for, or read from standard input)
     #[command(after_help = examples::RESTORE_WALLET)]
     RestoreWallet(RestoreArgs),
-    /// Show the recovery phrase, change the passphrase, or merge small coins
+    /// List payments, show the recovery phrase, change the passphrase, or merge small outputs
     #[command(subcommand, after_help = examples::WALLET)]
     Wallet(WalletCommand),
     /// Generate the pre-shared key of a private network, for `up --network-key-file`
@@ -502,8 +502,14 @@ pub(crate) enum WalletCommand {
         #[arg(long)]
         remove: bool,
     },
-    /// Merge small coins into large ones, so that one payment can spend more; needs a running node
+    /// Merge small outputs into large ones, so that one payment can spend more
     Consolidate(ConsolidateArgs),
+    /// List the latest payments with their states, and sum up the block rewards
+    History {
+        /// Number of payments to list
+        #[arg(long, value_name = "N", default_value = "20")]
+        count: usize,
+    },
 }
 
 /// Arguments of `peers`. Without a subcommand, it lists the connected peers.

@@ -1,6 +1,6 @@
 //! Command-line syntax of `send` and `wallet consolidate`.
 
-use std::num::NonZeroU64;
+use std::num::{NonZeroU32, NonZeroU64};
 
 use quarry_core::primitives::Amount;
 use quarry_core::util::input;
@@ -24,18 +24,21 @@ pub(crate) struct SendArgs {
     /// Fee rate in satoshis per byte, with at most 3 decimals (1 satoshi = 0.00000001 coins)
     #[arg(long, value_name = "SAT/B", default_value = "0", value_parser = fee_rate)]
     pub(crate) fee_rate: FeeRate,
+    /// Return only when the payment has N confirmations, and fail if it is lost [default N: 1]
+    #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "1", value_parser = super::one_or_more::<NonZeroU32>)]
+    pub(crate) wait: Option<NonZeroU32>,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConsolidateArgs {
-    /// Merge only the coins of this address, and keep them there [default: the whole wallet, into
+    /// Merge only the outputs of this address, and keep them there [default: the whole wallet, into
     /// its first address]
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) address: Option<String>,
-    /// Merge the coins that are worth at most this much [default: twice the first block reward]
+    /// Merge the outputs that are worth at most this much [default: twice the first block reward]
     #[arg(long, value_name = "COINS", value_parser = positive_amount, allow_hyphen_values = true)]
     pub(crate) up_to: Option<Amount>,
-    /// Stop after this many transactions, of which each merges up to 600 coins
+    /// Stop after this many transactions, of which each merges up to 600 outputs
     #[arg(long, value_name = "N", default_value = "100", value_parser = super::one_or_more::<NonZeroU64>)]
     pub(crate) max_transactions: NonZeroU64,
     /// Fee rate in satoshis per byte, with at most 3 decimals (1 satoshi = 0.00000001 coins)

@@ -1,80 +1,176 @@
 //! The `get-balance` command.
 
-use std::collections::HashSet;
-
+use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
+use quarry_core::primitives::Amount;
+use quarry_node::rpc::results::{GetAddressBalance, GetWalletBalance};
+use quarry_node::wallet::{Wallet, coinbase_confirmations};
 use serde_json::json;
 
+use super::download;
 use crate::cli::args::BalanceArgs;
-use crate::cli::backend::{Backend, IfMissing};
 use crate::cli::context::Context;
 use crate::cli::error::CliResult;
-use crate::cli::funds::{Funds, discover_addresses};
 use crate::cli::term::output::coins;
 use crate::cli::wallet_access;
-
-/// Maximum number of attempts to read all address balances at the same chain tip.
-const MAX_TRIES: u32 = 10;
+use crate::cli::wallet_client::WalletClient;
 
 /// Prints the confirmed balance of an address or of the wallet. A second line breaks it down if
-/// some coins are immature or involved in unconfirmed transactions.
+/// some coins cannot be spent, or are involved in unconfirmed transactions.
 pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
-    let address = match &args.address {
-        Some(text) => Some(context.address("--address", text)?),
-        None => None,
-    };
-    let wallet = address
-        .is_none()
-        .then(|| wallet_access::open(context))
+    let address = args.address.as_ref();
+    let address = address
+        .map(|text| context.address("--address", text))
         .transpose()?;
-    let backend = Backend::find(context, IfMissing::Fail)?;
-    let mut owners: HashSet<_> = address.iter().map(|it| it.pubkey_hash()).collect();
-    if let Some(wallet) = wallet {
-        let coin_type = context.spec.coin_type;
-        owners.extend(wallet.addresses(coin_type).iter().map(|owned| owned.hash));
-        // Include used addresses that the wallet has no record of, because its journal was lost or
-        // another copy of the wallet revealed them.
-        owners.extend(discover_addresses(context, &backend, |is_used| {
-            wallet.undiscovered(coin_type, is_used)
-        })?);
-    }
-    let mut tries = 0;
-    let funds = loop {
-        let tip = backend.tip()?;
-        let mut funds = Funds::default();
-        for owner in &owners {
-            let more = Funds::of(&backend, &context.spec, &context.address_of(*owner))?;
-            funds = funds.plus(&more)?;
-        }
-        tries += 1;
-        // A new block can move coins between addresses while they are queried one by one, so retry
-        // if the tip has changed.
-        if tries == MAX_TRIES || backend.tip()? == tip {
-            break funds;
-        }
+    let is_foreign = |address: &Address| {
+        let is_own = |it: Wallet| it.watches(context.spec.coin_type, &address.pubkey_hash());
+        !Wallet::open(&context.wallet_file).is_ok_and(is_own)
     };
-    backend.close()?;
+    if address.is_none() {
+        wallet_access::check_exists(context)?;
+    }
+    let foreign = address.filter(is_foreign);
+    let wallet = WalletClient::connect(context)?;
+    // The download may end while the balance is read.
+    let chain = wallet.chain()?;
+    let funds = match foreign {
+        Some(address) => {
+            let params = json!([address.to_string()]);
+            wallet
+                .query::<GetAddressBalance>("getaddressbalance", params)?
+                .into()
+        }
+        None => wallet.balance(address)?,
+    };
+    let lag = download::lag(&chain);
     context.out.show(
         || {
             json!({
                 "address": address.as_ref().map(Address::to_string),
-                "balance": coins(funds.balance),
-                "spendable": coins(funds.spendable),
-                "immature": coins(funds.immature),
-                "pending": coins(funds.pending),
-                "being_spent": coins(funds.being_spent),
+                "balance": coins(funds.balance.0),
+                "spendable": coins(funds.spendable.0),
+                "immature": coins(funds.immature.0),
+                "pending": coins(funds.pending.0),
+                "being_spent": coins(funds.being_spent.0),
+                "reserved": coins(funds.reserved.0),
+                "locked": coins(funds.locked.0),
+                "available": coins(funds.available.0),
+                "partial": lag.is_some(),
             })
         },
         || {
-            let owner = match &address {
-                Some(address) => format!("'{address}'"),
-                None => "the wallet".to_owned(),
-            };
-            let balance = format!("Balance of {owner}: {}", funds.balance);
-            match funds.parts(&context.spec) {
+            let balance = format!("Balance of {}: {}", owner(address), funds.balance.0);
+            match parts(&funds, &context.spec) {
                 Some(parts) => format!("{balance}\n{parts}"),
                 None => balance,
             }
         },
-    )
+    )?;
+    let out = context.out;
+    if let Some(after) = after_mempool(&funds).filter(|after| *after != funds.balance.0) {
+        let now = format!(", and {} can be sent now", funds.available.0);
+        let now = if foreign.is_some() { "" } else { &now };
+        out.note(format_args!(
+            "note: the balance will be {after} once these transactions confirm{now}"
+        ));
+    }
+    if let Some(remedy) = reserved_remedy(context, &funds) {
+        out.note(format_args!("note: {remedy}"));
+    }
+    if let Some(lag) = lag {
+        out.note(format_args!("note: this balance is partial, because {lag}"));
+    } else if !wallet.has_node() && wallet.is_cut_off() {
+        out.note(format_args!(
+            "note: no node is running, so this is the balance at the stored block {}; the network may \
+             have replaced the latest blocks and their rewards",
+            chain.blocks
+        ));
+    }
+    Ok(())
+}
+
+/// Names an address, or else the wallet.
+pub(super) fn owner(address: Option<Address>) -> String {
+    address.map_or("the wallet".to_owned(), |address| format!("'{address}'"))
+}
+
+fn after_mempool(funds: &GetWalletBalance) -> Option<Amount> {
+    let left = funds.balance.0.checked_sub(funds.being_spent.0)?;
+    left.checked_add(funds.pending.0)
+}
+
+/// Breaks a balance down. Returns `None` if all of it is spendable, and nothing is incoming.
+pub(super) fn parts(funds: &GetWalletBalance, spec: &ChainSpec) -> Option<String> {
+    let maturity = coinbase_confirmations(spec);
+    let immature = format!("immature (spendable at {maturity} confirmations)");
+    let incoming = "incoming in unconfirmed transactions (change is spendable at once)";
+    let others = [
+        (funds.immature.0, immature.as_str()),
+        (funds.pending.0, incoming),
+        (
+            funds.being_spent.0,
+            "being spent by unconfirmed transactions",
+        ),
+        (
+            funds.reserved.0,
+            "reserved by transactions outside the mempool",
+        ),
+        (funds.locked.0, "locked by lockunspent"),
+    ];
+    let others: Vec<_> = others
+        .iter()
+        .filter(|(amount, _)| *amount > Amount::ZERO)
+        .map(|(amount, what)| format!("{amount} {what}"))
+        .collect();
+    let state = if funds.pending.0 > Amount::ZERO {
+        "confirmed and spendable"
+    } else {
+        "can be spent now"
+    };
+    (!others.is_empty()).then(|| format!("{} {state}, {}", funds.spendable.0, others.join(", ")))
+}
+
+/// Says how to free the reserved coins, if there are any.
+pub(super) fn reserved_remedy(context: &Context, funds: &GetWalletBalance) -> Option<String> {
+    let txid = funds.reserved_by.first()?;
+    Some(format!(
+        "`{}` says why a transaction reserves coins; to free them, run `{}` while the node runs",
+        context.wallet_command("wallet history"),
+        context.wallet_command(&format!("rpc abandontransaction {txid}"))
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn breakdown_lists_only_the_amounts_that_are_not_spendable() {
+        let parts = |more: &[(&str, f64)]| {
+            let mut funds = json!({
+                "balance": 51.5, "spendable": 1.5, "immature": 0, "being_spent": 0, "reserved": 0,
+                "locked": 0, "pending": 0, "available": 1.5, "reserved_by": [],
+            });
+            for (key, amount) in more {
+                funds[key] = json!(amount);
+            }
+            parts(
+                &serde_json::from_value(funds).unwrap(),
+                &ChainSpec::regtest(),
+            )
+        };
+        assert_eq!(parts(&[]), None);
+        assert_eq!(
+            parts(&[("immature", 50.0)]).unwrap(),
+            "1.5 can be spent now, 50 immature (spendable at 101 confirmations)"
+        );
+        assert_eq!(
+            parts(&[("immature", 50.0), ("pending", 2.0)]).unwrap(),
+            "1.5 confirmed and spendable, 50 immature (spendable at 101 confirmations), 2 incoming in unconfirmed transactions (change is spendable at once)"
+        );
+        assert_eq!(
+            parts(&[("reserved", 20.0), ("locked", 30.0)]).unwrap(),
+            "1.5 can be spent now, 20 reserved by transactions outside the mempool, 30 locked by lockunspent"
+        );
+    }
 }

@@ -34,10 +34,15 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
         // This may create the default wallet, so it comes after the chain has been opened
         // successfully.
         None => {
-            if let (Backend::Online(client), false) = (&backend, context.wallet_file.exists()) {
+            let is_new = !context.wallet_file.exists();
+            if let (Backend::Online(client), true) = (&backend, is_new) {
                 wallet_access::note_if_default_joins(context, client);
             }
-            wallet_access::payout(context)?
+            let payout = wallet_access::payout(context)?;
+            if is_new {
+                wallet_access::note_recovery_phrase(context);
+            }
+            payout
         }
     };
     let address = context.address_of(payout).to_string();

@@ -6,7 +6,9 @@ mod blocks;
 mod chain;
 mod consolidate;
 mod doctor;
+mod download;
 mod health;
+mod history;
 mod init;
 mod mine;
 mod network;
@@ -85,8 +87,8 @@ pub(super) fn run_lab_node(args: LabNodeArgs) -> CliResult {
 
 /// Runs a command, and adds to its error the commands that can help.
 fn with_advice(context: Context, run: impl FnOnce(Context) -> CliResult) -> CliResult {
-    let commands = ["doctor", "reindex", "up"].map(|words| context.command(words));
-    run(context).map_err(|error| error.with_advice(&commands))
+    let (program, with_wallet) = (context.command(""), context.wallet_command(""));
+    run(context).map_err(|error| error.with_advice(&program, &with_wallet))
 }
 
 /// If the command has `--detach`, names what it runs in the background.

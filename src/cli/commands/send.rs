@@ -1,47 +1,43 @@
 //! The `send` command: pays from the whole wallet, or from one address that also gets the change.
 //!
-//! A running node builds, signs and relays the transaction. Without a node, this process builds and
-//! signs it, and immediately mines a block that contains it and pays the reward to the sender.
+//! A running node relays the transaction. Without a node, this process mines a block that contains
+//! it and pays the reward to the sender.
 
-use std::collections::BTreeSet;
+use std::num::NonZeroU32;
+use std::thread::sleep;
+use std::time::Duration;
 
 use quarry_core::keys::Address;
-use quarry_core::primitives::{BlockHash, PubkeyHash, Txid, unix_now};
-use quarry_node::node::OfflineChain;
-use quarry_node::rpc::results::SendFrom;
+use quarry_core::primitives::{Amount, BlockHash, Txid};
+use quarry_core::util::format::count;
+use quarry_node::rpc::results::{GetWalletBalance, PaymentEntry, PaymentState, SendFrom};
 use quarry_node::rpc::{Client, code};
-use quarry_node::wallet::spend::tx_builder::{FeeTerms, anti_fee_sniping_lock_time};
-use quarry_node::wallet::{Payment, PaymentError, Wallet, sign_prepared};
 use serde_json::{Value, json};
 
+use super::{balance, download};
 use crate::cli::args::SendArgs;
-use crate::cli::backend::{Backend, IfMissing, rpc_failure};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::cli::funds::{self, Funds};
+use crate::cli::interrupts::Interrupts;
 use crate::cli::term::output::coins;
 use crate::cli::term::progress;
-use crate::cli::wallet_access::{self, Signer};
+use crate::cli::wallet_access;
+use crate::cli::wallet_client::{WalletClient, per_byte};
 
-/// The result of a successful payment.
+/// How often `--wait` queries the payment's state.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A payment that the wallet has made.
 struct Receipt {
     txid: Txid,
     /// A number of coins. A node's number has eight decimals, and an offline payment's is not padded.
     fee: Value,
     /// The block that an offline payment has mined.
     block: Option<BlockHash>,
-}
-
-/// The reason a payment failed.
-enum SendError {
-    Funds,
-    Other(CliError),
-}
-
-impl From<CliError> for SendError {
-    fn from(error: CliError) -> Self {
-        Self::Other(error)
-    }
+    earlier: Vec<Txid>,
+    warnings: Vec<String>,
+    /// The latest state that `--wait` has seen.
+    state: Option<PaymentEntry>,
 }
 
 /// Makes the payment and prints its txid.
@@ -49,147 +45,225 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     let from = args.from.as_ref().map(|it| context.address("--from", it));
     let from = from.transpose()?;
     let to = context.address("--to", &args.to)?;
-    let mut wallet = wallet_access::open(context)?;
-    wallet_access::check_owned(context, &wallet, "--from", from)?;
-    let backend = match Backend::find(context, IfMissing::Fail)? {
-        Backend::Online(client) => Backend::Online(wallet_access::load_in_node(context, client)?),
-        offline @ Backend::Offline(_) => offline,
-    };
-    let paid = match &backend {
-        Backend::Online(client) => pay_online(context, client, args, from, &to),
-        Backend::Offline(chain) => {
-            if from.is_none() {
-                discover(context, &backend, &mut wallet)?;
-            }
-            pay_offline(context, &mut wallet, chain, args, from, &to)
-        }
-    };
-    let parts = match &paid {
-        // The balance breakdown is optional: report insufficient funds even if this query fails.
-        Err(SendError::Funds) => {
-            Funds::of_all(context, &backend, payers(context, &wallet, from)).ok()
-        }
-        _ => None,
-    };
-    let parts = parts.and_then(|funds| funds.parts(&context.spec));
-    backend.close()?;
-    match paid {
-        Ok(Receipt { txid, fee, block }) => context.out.show(
-            || json!({ "success": true, "txid": txid, "fee": fee, "block": block }),
-            || format!("Success!\n{txid}"),
-        ),
-        Err(SendError::Funds) => {
-            context.out.show(
-                || json!({ "success": false, "error": "Not enough funds!" }),
-                || "Not enough funds!".to_owned(),
-            )?;
-            if let Some(parts) = parts {
-                let owner = from.map_or("the wallet".to_owned(), |from| format!("'{from}'"));
-                context
-                    .out
-                    .note(format_args!("Balance of {owner}: {parts}."));
-            }
-            Err(CliError::Reported)
-        }
-        Err(SendError::Other(error)) => Err(error),
+    let keys = wallet_access::open(context)?;
+    wallet_access::check_owned(context, &keys, "--from", from)?;
+    let mut wallet = WalletClient::connect(context)?;
+    if !wallet.has_node()
+        && args
+            .wait
+            .is_some_and(|it| it.get() > 1 || wallet.is_cut_off())
+    {
+        return Err(CliError::Failure(format!(
+            "nothing was sent: --wait needs a running node; start one with `{}`",
+            context.command("up")
+        )));
     }
-}
-
-/// The addresses whose coins may be spent.
-fn payers(context: &Context, wallet: &Wallet, from: Option<Address>) -> BTreeSet<PubkeyHash> {
-    match from {
-        Some(from) => BTreeSet::from([from.pubkey_hash()]),
-        None => wallet.watched(context.spec.coin_type).collect(),
+    wallet.load()?;
+    download::wait(context, &wallet)?;
+    // This comes before the prompt for a passphrase, and a long first load can still be interrupted.
+    let funds = wallet.balance(from)?;
+    if funds.available.0 < args.amount {
+        return not_enough_funds(
+            context,
+            &shortfall(context, &wallet, args.amount, from, &funds)?,
+        );
     }
-}
-
-/// Adds the used addresses that the wallet has no record of, as a running node does when it syncs.
-fn discover(context: &Context, backend: &Backend, wallet: &mut Wallet) -> CliResult {
-    let coin_type = context.spec.coin_type;
-    funds::discover_addresses(context, backend, |is_used| {
-        if !wallet.undiscovered(coin_type, &mut *is_used)?.is_empty() {
-            wallet.discover(coin_type, &mut *is_used)?;
+    keys.check_private_keys().or_fail()?;
+    let interrupts = Interrupts::install()?;
+    let paid = pay(context, &mut wallet, &interrupts, args, (from, to));
+    let shown = paid.and_then(|mut receipt| {
+        for text in &receipt.warnings {
+            context.out.note(format_args!("warning: {text}"));
         }
-        wallet.discover_imported(coin_type, is_used)
-    })
+        let waited = match args.wait {
+            Some(wanted) => wait(context, wallet, &interrupts, &mut receipt, wanted),
+            None => Ok(()),
+        };
+        show(context, &receipt, waited)
+    });
+    if interrupts.is_pending() {
+        shown.as_ref().err().inspect(|it| context.out.error(it));
+        interrupts.allow();
+    }
+    shown
 }
 
-/// Pays through the running node, and unlocks its wallet temporarily if necessary.
-fn pay_online(
+fn pay(
     context: &Context,
-    client: &Client,
+    wallet: &mut WalletClient<'_>,
+    interrupts: &Interrupts,
     args: &SendArgs,
-    from: Option<Address>,
-    to: &Address,
-) -> Result<Receipt, SendError> {
+    (from, to): (Option<Address>, Address),
+) -> CliResult<Receipt> {
     let params = json!([
         from.map_or("*".to_owned(), |from| from.to_string()),
         to.to_string(),
         coins(args.amount),
-        wallet_access::per_byte(args.fee_rate)
+        per_byte(args.fee_rate)
     ]);
-    let response = Signer::new(context, client).call::<SendFrom>("sendfrom", &params)?;
-    let response = response.map_err(|error| match error {
-        error if error.code() == Some(code::WALLET_INSUFFICIENT_FUNDS) => SendError::Funds,
-        error => SendError::Other(rpc_failure(error)),
-    })?;
+    let sent: SendFrom = match wallet.send(interrupts, "sendfrom", &params)? {
+        Err(error) if error.code() == Some(code::WALLET_INSUFFICIENT_FUNDS) => {
+            let reason = format!(
+                "The fee comes on top of the amount. {}",
+                wallet.failure(error)
+            );
+            return not_enough_funds(context, &reason);
+        }
+        sent => sent.map_err(|error| wallet.failure(error))?,
+    };
+    let earlier = sent.earlier.unwrap_or_default();
+    let repeats = earlier.iter().map(|txid| {
+        format!(
+            "you have made an equal payment before, {txid}; it is neither confirmed nor in the \
+         mempool, but could still arrive as well"
+        )
+    });
+    let mut warnings: Vec<String> = repeats.collect();
+    let has_forks = |_: &u32| wallet.has_peer() || wallet.is_cut_off();
+    warnings.extend(sent.shallow_origin.filter(has_forks).map(|height| format!(
+        "the wallet has too few older coins, so this payment is lost if a fork replaces the recent \
+         block {height}; `{}` shows its state",
+        context.wallet_command("wallet history")
+    )));
+    let payout = || from.map_or_else(|| wallet_access::payout(context), |it| Ok(it.pubkey_hash()));
     Ok(Receipt {
-        txid: response.txid,
-        fee: json!(response.fee),
-        block: None,
+        txid: sent.txid,
+        fee: if wallet.has_node() {
+            json!(sent.fee)
+        } else {
+            coins(sent.fee.0)
+        },
+        block: wallet.deliver(&[sent.txid], payout, interrupts, &mut warnings),
+        earlier,
+        warnings,
+        state: None,
     })
 }
 
-/// Pays without a node: builds the transaction from the database and mines it into a block. Prompts
-/// for the passphrase only if the funds are sufficient.
-fn pay_offline(
+/// Waits until the payment, or its fee bump, has `wanted` confirmations or is lost, or until a signal
+/// arrives. A script would take a failure for a loss, so the wait outlasts a restart of the node.
+fn wait<'a>(
+    context: &'a Context,
+    mut wallet: WalletClient<'a>,
+    interrupts: &Interrupts,
+    receipt: &mut Receipt,
+    wanted: NonZeroU32,
+) -> CliResult {
+    let (mut txid, out) = (receipt.txid, context.out);
+    if wallet.has_node() {
+        let wanted = count(wanted, "confirmation");
+        out.note(format_args!(
+            "Sent {txid}. Waiting for {wanted}; Ctrl-C ends the wait, but not the payment."
+        ));
+    }
+    let (bar, mut is_reachable) = (progress::count("confirmations"), true);
+    while !interrupts.is_pending() {
+        match wallet.query::<PaymentEntry>("getpayment", json!([txid])) {
+            Ok(payment) => {
+                is_reachable = true;
+                bar.set_position(payment.confirmations.into());
+                txid = payment.replaced_by.unwrap_or(txid);
+                let payment = receipt.state.insert(payment);
+                if payment.state == PaymentState::Lost {
+                    let reason = payment.reason.as_deref().unwrap_or_default();
+                    return Err(CliError::Failure(format!(
+                        "the payment {txid} is lost: {reason}"
+                    )));
+                }
+                if payment.confirmations >= wanted.get() {
+                    break;
+                }
+            }
+            Err(error) if wallet.has_node() && !context.is_ephemeral() => {
+                if std::mem::take(&mut is_reachable) {
+                    bar.suspend(|| out.note(format_args!("note: still waiting, although {error}")));
+                }
+                if let Ok(client) = Client::find(context.network().path()) {
+                    wallet = WalletClient::of_node(context, client);
+                }
+            }
+            Err(error) => {
+                return Err(error.map_message(|text| format!("cannot follow {txid}: {text}")));
+            }
+        }
+        if !wallet.has_node() {
+            return Err(CliError::Failure(format!(
+                "the payment {txid} is made, but not confirmed"
+            )));
+        }
+        sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}
+
+/// Prints the receipt, or the failure of the wait for its confirmations.
+fn show(context: &Context, receipt: &Receipt, waited: CliResult) -> CliResult {
+    let Receipt {
+        txid,
+        fee,
+        block,
+        earlier,
+        warnings,
+        ..
+    } = receipt;
+    let mut result = json!({
+        "success": waited.is_ok(),
+        "txid": txid,
+        "fee": fee,
+        "block": block,
+        "earlier": earlier,
+        "warnings": warnings,
+    });
+    if let Some(payment) = &receipt.state {
+        result["state"] = json!(payment.state);
+        result["confirmations"] = json!(payment.confirmations);
+    }
+    match waited {
+        Ok(()) => {
+            let shown = context.out.show(|| result, || format!("Success!\n{txid}"));
+            shown.map_err(|it| it.map_message(|text| format!("{text}; the payment {txid} is made")))
+        }
+        Err(error) if context.out.is_json() => {
+            result["error"] = json!(error.to_string());
+            context.out.json(&result).and(Err(CliError::Reported))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Prints pychain's message, and the reason on standard error. Always fails.
+fn not_enough_funds<T>(context: &Context, reason: &str) -> CliResult<T> {
+    context.out.show(
+        || json!({ "success": false, "error": "Not enough funds!", "reason": reason }),
+        || "Not enough funds!".to_owned(),
+    )?;
+    context.out.note(reason);
+    Err(CliError::Reported)
+}
+
+/// Explains why less than `amount` is available, with one sentence in each line.
+fn shortfall(
     context: &Context,
-    wallet: &mut Wallet,
-    chain: &OfflineChain,
-    args: &SendArgs,
+    wallet: &WalletClient<'_>,
+    amount: Amount,
     from: Option<Address>,
-    to: &Address,
-) -> Result<Receipt, SendError> {
-    let spec = &context.spec;
-    let mut spendable = Vec::new();
-    for payer in payers(context, wallet, from) {
-        let ledger = funds::ledger(chain, spec, &context.address_of(payer))?;
-        spendable.extend_from_slice(ledger.spendable());
+    funds: &GetWalletBalance,
+) -> CliResult<String> {
+    let (owner, available) = (balance::owner(from), funds.available.0);
+    let mut lines = vec![format!(
+        "The payment needs {amount}, but {owner} can send {available}."
+    )];
+    let parts = balance::parts(funds, &context.spec);
+    lines.extend(parts.map(|parts| format!("Balance of {owner}: {parts}.")));
+    if funds.spendable.0.checked_add(funds.pending.0) > Some(available) {
+        lines.push("A payment to you can be spent once a block has confirmed it.".to_owned());
     }
-    let tip = chain.tip();
-    let recipients = vec![(to.pubkey_hash(), args.amount)];
-    let payment = Payment {
-        lock_time: anti_fee_sniping_lock_time(tip.height, tip.header.time, unix_now()),
-        replaceable: true,
-        ..Payment::new(recipients, args.fee_rate, PubkeyHash::ZERO, spendable)
-    };
-    let terms = FeeTerms {
-        max_fee: context.settings.max_tx_fee(),
-        ..FeeTerms::default()
-    };
-    let prepared = wallet.prepare_payment(spec, &payment, terms);
-    let mut prepared = prepared.map_err(|error| match error {
-        PaymentError::NotEnoughFunds { .. } => SendError::Funds,
-        other => SendError::Other(CliError::failure(other)),
-    })?;
-    wallet.check_private_keys().or_fail()?;
-    wallet_access::unlock(context, wallet)?;
-    let sender = match from {
-        Some(from) => from.pubkey_hash(),
-        None => wallet_access::payout(context)?,
-    };
-    if from.is_none() && prepared.change.is_some() {
-        prepared.set_change_address(&wallet.new_change_address(spec.coin_type).or_fail()?);
-    } else {
-        prepared.set_change_address(&sender);
+    lines.extend(balance::reserved_remedy(context, funds));
+    if from.is_some() {
+        let all = wallet.balance(None)?.available.0;
+        lines.extend((all > available).then(|| format!(
+            "The whole wallet can send {all}, because its other addresses have coins too; leave out --from to use them."
+        )));
     }
-    let signed = sign_prepared(spec, prepared, |hash| wallet.secret_key_for(hash)).or_fail()?;
-    let spinner = progress::spinner("Mining the block");
-    let mined = chain.mine_transaction(signed.tx, sender);
-    spinner.finish_and_clear();
-    Ok(Receipt {
-        txid: signed.txid,
-        fee: coins(signed.fee),
-        block: Some(mined.or_fail()?),
-    })
+    Ok(lines.join("\n"))
 }

@@ -6,16 +6,16 @@ use quarry_node::wallet::Wallet;
 use serde_json::{Value, json};
 
 use crate::cli::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
-use crate::cli::backend::{Backend, IfMissing};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::cli::funds::discover_addresses;
 use crate::cli::term::passphrase::{self, Secret};
 use crate::cli::wallet_access;
+use crate::cli::wallet_client::WalletClient;
 
 /// Runs `create-wallet`: generates a new address, after creating the wallet if it does not exist.
 pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
     context.note_if_ephemeral();
+    let is_new = !context.wallet_file.exists();
     let mut wallet = if args.encrypt {
         create_encrypted(context)?
     } else {
@@ -43,6 +43,8 @@ pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
         context
             .out
             .line(format_args!("Recovery phrase: {}", phrase.as_str()))?;
+    } else if is_new {
+        wallet_access::note_recovery_phrase(context);
     }
     Ok(())
 }
@@ -152,19 +154,27 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
 
 /// Scans the chain for used addresses of the wallet and returns their number.
 fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
-    let backend = Backend::find(context, IfMissing::Fail)?;
-    let found = discover_addresses(context, &backend, |is_used| {
-        wallet.discover(context.spec.coin_type, is_used)
-    })?;
-    backend.close().map(|()| found)
+    let coin_type = context.spec.coin_type;
+    wallet.ensure_account(coin_type).or_fail()?;
+    let client = WalletClient::connect(context)?;
+    let lag = super::download::lag(&client.chain()?);
+    client.balance(None)?;
+    if let Some(lag) = lag {
+        context.out.note(format_args!(
+            "note: the node may find more addresses, because {lag}"
+        ));
+    }
+    wallet.refresh().or_fail()?;
+    Ok(wallet.addresses(coin_type).len())
 }
 
 /// Runs a subcommand of `wallet`.
 pub(super) fn run(context: &Context, command: &WalletCommand) -> CliResult {
-    let mut wallet = wallet_access::open(context)?;
     match command {
-        WalletCommand::Consolidate(args) => super::consolidate::run(context, &wallet, args),
+        WalletCommand::Consolidate(args) => super::consolidate::run(context, args),
+        WalletCommand::History { count } => super::history::run(context, *count),
         WalletCommand::Phrase => {
+            let mut wallet = wallet_access::open(context)?;
             wallet_access::unlock(context, &mut wallet)?;
             let phrase = wallet.recovery_phrase().or_fail()?;
             context.out.show(
@@ -173,6 +183,7 @@ pub(super) fn run(context: &Context, command: &WalletCommand) -> CliResult {
             )
         }
         WalletCommand::Passphrase { remove } => {
+            let mut wallet = wallet_access::open(context)?;
             let was_encrypted = wallet.is_encrypted();
             wallet_access::unlock(context, &mut wallet)?;
             let new = match (remove, was_encrypted) {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use k256::ecdsa::signature::hazmat::{PrehashSigner, PrehashVerifier};
+use k256::ecdsa::signature::hazmat::{PrehashSigner, PrehashVerifier, RandomizedPrehashSigner};
 use k256::ecdsa::{RecoveryId, Signature as EcdsaSignature, SigningKey, VerifyingKey};
 use k256::{NonZeroScalar, ProjectivePoint, Scalar};
 use zeroize::Zeroizing;
@@ -85,6 +85,14 @@ impl SecretKey {
             .sign_prehash(digest)
             .expect("a 32-byte digest can be signed");
         Signature(signature.normalize_s())
+    }
+
+    /// Like [`Self::sign`], but adds random data to the nonce (RFC 6979, section 3.6). Returns
+    /// `None` if the system has no random data.
+    pub(super) fn sign_randomized(&self, digest: &[u8; 32]) -> Option<Signature> {
+        let signed = self.0.sign_prehash_with_rng(&mut getrandom::SysRng, digest);
+        let signature: EcdsaSignature = signed.ok()?;
+        Some(Signature(signature.normalize_s()))
     }
 
     /// Like [`Self::sign`], but also returns the ID needed for public key recovery.

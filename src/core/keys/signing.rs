@@ -39,10 +39,29 @@ pub fn sign_input(tx: &mut Transaction, input: usize, key: &SecretKey) {
 /// # Panics
 /// Panics if `input` is out of range.
 pub fn signed_script(digests: &SighashCache, input: usize, key: &SecretKey) -> Script {
+    script_signed_by(digests, input, key, |digest| key.sign(digest))
+}
+
+/// Like [`sign_input`], but each call gives another signature, and so another txid. Without random
+/// data from the system, the signature is the deterministic one.
+///
+/// # Panics
+/// Panics if `input` is out of range.
+pub fn sign_input_randomized(tx: &mut Transaction, input: usize, key: &SecretKey) {
+    let sign = |digest: &_| (key.sign_randomized(digest)).unwrap_or_else(|| key.sign(digest));
+    tx.inputs[input].script_sig = script_signed_by(&SighashCache::new(tx), input, key, sign);
+}
+
+fn script_signed_by(
+    digests: &SighashCache,
+    input: usize,
+    key: &SecretKey,
+    sign: impl FnOnce(&[u8; 32]) -> Signature,
+) -> Script {
     let public_key = key.public_key();
     let script_code = Script::p2pkh(&public_key.pubkey_hash());
     let digest = digests.signature_hash(input, &script_code);
-    let mut signature = key.sign(&digest).to_der();
+    let mut signature = sign(&digest).to_der();
     signature.push(SIGHASH_ALL);
     let push = u8::try_from(signature.len()).expect("a signature has at most 73 bytes");
     let mut script = vec![push];

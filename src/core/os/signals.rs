@@ -26,24 +26,6 @@ pub fn spawn_in_own_group(command: &mut Command) -> io::Result<Child> {
     child
 }
 
-/// Holds back Ctrl-C, SIGTERM and SIGHUP on this thread until it is dropped. SIGQUIT still works.
-pub struct DeferredSignals(SigSet);
-
-impl DeferredSignals {
-    /// Blocks the signals.
-    pub fn start() -> io::Result<Self> {
-        let signals = Signal::SIGINT | Signal::SIGTERM | Signal::SIGHUP;
-        Ok(Self(signals.thread_swap_mask(SigmaskHow::SIG_BLOCK)?))
-    }
-}
-
-impl Drop for DeferredSignals {
-    fn drop(&mut self) {
-        // The thread has had this mask before, so it is valid.
-        let _ = self.0.thread_set_mask();
-    }
-}
-
 /// Returns true if this process ignores `signal`, or if its disposition is unknown.
 pub fn is_ignored(signal: c_int) -> bool {
     // SigIgn is a hex mask of the ignored signals, and bit 0 is signal 1.

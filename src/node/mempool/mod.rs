@@ -65,6 +65,7 @@ pub use priority::{Priority, TooManyPriorities};
 pub use rate::FeeRate;
 pub(crate) use service::handle::ImportOptions;
 pub use service::handle::{Accepted, MempoolHandle, PackageResult, TxSource, TxSubmission};
+pub(crate) use service::spawn_read_only;
 pub use service::{MempoolTask, corrupt_files, spawn, spawn_with_file};
 
 pub use crate::events::{MempoolEvent, RemovalReason};

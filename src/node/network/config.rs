@@ -93,7 +93,7 @@ impl Config {
             bootnodes: Vec::new(),
             network_key_file: None,
             identity_file: dir.join("node.key"),
-            peers_file: dir.join("peers.json"),
+            peers_file: dir.join(super::discovery::PEERS_FILE),
             compact_blocks: true,
             ask_addresses: true,
             link_times: LinkTimes::default(),

@@ -58,7 +58,7 @@ pub(crate) use info::{Counters, Diagnosis, PeerDetails};
 pub use invitation::Invitation;
 pub use spec_fetch::{FetchError, fetch_spec};
 
-pub use discovery::check_peers_file;
+pub use discovery::{check_peers_file, has_had_peers};
 pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};
 pub(crate) use service::{canonical_peer_address, start};
 pub use service::{check_external_address, check_free, check_peer_address};

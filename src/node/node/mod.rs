@@ -59,6 +59,7 @@ pub use database_error::is_database_failure;
 pub use datadir::chain_choice;
 pub use datadir::ephemeral::Ephemeral;
 pub use datadir::offline::{MineError, OfflineChain, PendingBlock, RevalidateError, Submitted};
+pub use datadir::offline_wallets::OfflineWallets;
 pub use datadir::open::OpenError;
 pub use datadir::reindex::{RebuildError, Rebuilt, reindex};
 pub use datadir::{ChainChoiceError, DataDir, NetworkDir};

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `server` | HTTP, authentication, resource limits, JSON-RPC framing and batches |
 //! | `client` | the blocking client, `node.json`, command-line arguments |
+//! | `in_process` | the same methods without a server, for commands that run without a node |
 //! | `schema` | method and parameter definitions, argument binding, OpenRPC, `docs/rpc.md` |
 //! | `methods` | the method table and handlers, one module per help category |
 //! | `results` | the result structs that handlers share with the CLI and the lab |
@@ -20,6 +21,7 @@ mod client;
 mod compat;
 mod context;
 mod error;
+mod in_process;
 mod json;
 mod methods;
 mod restart;
@@ -45,6 +47,7 @@ pub use server::cookie::{COOKIE_FILE, Cookie, CookieError};
 pub use server::users::{NewUserError, RpcUser, UserError};
 pub use server::{MAX_BODY, RpcConfig, serve};
 
+pub(crate) use in_process::InProcess;
 pub(crate) use methods::network::node_info::NodeInfo;
 pub(crate) use restart::{ClockChange, Restart};
 pub(crate) use server::{limits, router};

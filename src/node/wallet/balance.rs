@@ -186,7 +186,7 @@ impl BalanceSnapshot {
 }
 
 /// The confirmed coins of one address, in a size that does not depend on their number.
-pub struct AddressCoins {
+pub(crate) struct AddressCoins {
     pub(super) context: BalanceContext,
     pub(super) owner: PubkeyHash,
     /// The value of all of them, in satoshis.

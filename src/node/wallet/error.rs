@@ -239,7 +239,7 @@ pub enum PaymentError {
     },
     /// The transaction would exceed the size limit.
     #[error(
-        "the payment needs at least {inputs} inputs and {outputs} outputs, which is too large for one transaction ({bytes} bytes); split it, or first merge small coins with `quarry wallet consolidate`"
+        "the payment needs at least {inputs} inputs and {outputs} outputs, which is too large for one transaction ({bytes} bytes); split it, or first merge small outputs with `quarry wallet consolidate`"
     )]
     TooLarge {
         /// Size in bytes.

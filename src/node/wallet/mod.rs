@@ -42,7 +42,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use balance::AddressCoins;
+pub(crate) use balance::AddressCoins;
 pub use balance::{
     BalanceContext, BalanceOverflowError, BalanceSnapshot, Balances, coinbase_confirmations,
 };
@@ -52,6 +52,7 @@ pub use descriptor::{DerivedKey, Descriptor, DescriptorError, KeyOrigin, with_ch
 pub use error::{PaymentError, PhraseError, WalletError};
 pub use keychain::addresses::{AddressRanges, OwnedAddress, Source};
 pub use keychain::encryption::KdfParams;
+pub(crate) use keychain::hd::LOOKAHEAD;
 pub use keychain::hd::{Branch, GAP_LIMIT};
 pub use keychain::imports::{Import, ListedDescriptor, MAX_IMPORT_RANGE};
 pub(crate) use keychain::test_accounts::MAX_TEST_ACCOUNTS;
@@ -69,6 +70,6 @@ pub use spend::tx_builder::{
     ABSURD_FEE, ABSURD_FEE_SHARE, Payment, PreparedTransaction, SignedTransaction, build_and_sign,
     prepare, prepare_all, sign_prepared, worth_spending,
 };
-pub(crate) use tx_store::{BlockConflict, TxRecord};
+pub(crate) use tx_store::{BlockConflict, MissingAncestor, TxRecord};
 pub use tx_store::{ListedCoin, Payee, TxStatus, TxStore, WalletBalances, WalletTx};
 pub use wallet::Wallet;

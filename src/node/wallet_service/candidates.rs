@@ -1,11 +1,13 @@
-//! The coins that a payment may spend. Coin selection gets a bounded number of them, so that its
+//! The coins that a payment may spend, and the order in which the wallet spends them: first those
+//! that a reorg is least likely to erase. Coin selection gets a bounded number of them, so that its
 //! cost does not depend on the size of the wallet.
 
 use std::collections::BTreeSet;
 
 use itertools::Itertools;
-use quarry_core::primitives::{Amount, OutPoint, PubkeyHash};
+use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash};
 
+use super::context::WalletContext;
 use crate::storage::Order;
 use crate::wallet::spend::coin_selection::{INPUT_BYTES, tx_bytes};
 use crate::wallet::{FeeRate, ListedCoin, PaymentError, TxStore};
@@ -13,6 +15,22 @@ use crate::wallet::{FeeRate, ListedCoin, PaymentError, TxStore};
 /// The size of each group of confirmed candidates. It must exceed the 675 inputs of the largest
 /// transaction, or a payment that is possible could fail.
 const GROUP_SIZE: usize = 1_000;
+
+/// Bitcoin's coinbase maturity, which keeps rewards from being spent while a reorg is likely.
+const SAFE_MATURITY: u32 = 100;
+
+/// Returns a coin's [origin](TxStore::origin). On a chain like `regtest`, which forks only on demand
+/// and whose consensus rules protect rewards, it is `None`: all coins are then equal, as in Bitcoin
+/// Core.
+pub(crate) fn origin(
+    context: &WalletContext,
+    store: &TxStore,
+    point: OutPoint,
+    coin: Coin,
+) -> Option<u32> {
+    let matters = context.retargets() || context.spec().coinbase_maturity < SAFE_MATURITY;
+    matters.then(|| store.origin(point, coin))
+}
 
 /// The coins of one address or of all that `is_eligible` accepts.
 pub(super) struct Candidates<'a> {
@@ -22,19 +40,28 @@ pub(super) struct Candidates<'a> {
 }
 
 impl Candidates<'_> {
-    /// Returns the largest confirmed coins, the nearest ones on each side of `target`, and all
-    /// unconfirmed ones.
+    /// Returns the largest and the safest confirmed coins, the nearest ones on each side of `target`,
+    /// and all unconfirmed ones.
     pub fn near(&self, target: Amount) -> Vec<ListedCoin> {
         let group = |start, order| self.confirmed(start, order).take(GROUP_SIZE);
         let mut coins: Vec<ListedCoin> = group(Amount::MAX, Order::Descending).collect();
         if coins.len() == GROUP_SIZE {
             coins.extend(group(target, Order::Descending).chain(group(target, Order::Ascending)));
+            coins.extend(self.safest().take(GROUP_SIZE));
         }
-        let is_of_address =
-            |it: &ListedCoin| self.address.is_none_or(|hash| hash == it.coin.pubkey_hash);
-        let unconfirmed = self.store.mempool_coins().into_iter().filter(is_of_address);
-        coins.extend(unconfirmed.filter(self.is_eligible));
+        let unconfirmed = self.store.mempool_coins().into_iter();
+        coins.extend(unconfirmed.filter(|coin| self.accepts(coin)));
         coins.into_iter().unique_by(|coin| coin.outpoint).collect()
+    }
+
+    /// Returns the confirmed coins, lowest origin first.
+    pub fn safest(&self) -> impl Iterator<Item = ListedCoin> {
+        let coins = self.store.unspent_by_origin();
+        coins.filter(|coin| self.accepts(coin))
+    }
+
+    fn accepts(&self, it: &ListedCoin) -> bool {
+        self.address.is_none_or(|hash| hash == it.coin.pubkey_hash) && (self.is_eligible)(it)
     }
 
     /// Corrects the error of a selection that found only `available` in the coins `offered`. If the

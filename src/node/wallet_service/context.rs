@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use quarry_core::consensus::ChainSpec;
+use quarry_core::consensus::{ChainSpec, Retarget};
 use quarry_core::primitives::PubkeyHash;
 use tokio_util::sync::CancellationToken;
 
@@ -34,6 +34,11 @@ impl WalletContext {
 
     pub(super) fn now(&self) -> u64 {
         (self.clock)()
+    }
+
+    /// Whether the difficulty retargets. Such a network has independent miners, and its height can fall.
+    pub(super) fn retargets(&self) -> bool {
+        self.spec().retarget != Retarget::Fixed
     }
 
     /// Whether an address appears in the chain or the mempool. Blocking. The mempool is queried

@@ -20,7 +20,7 @@ use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
 
 /// The directory of the indexes, within that of a network.
 pub(crate) const INDEX_DIRECTORY: &str = "wallet-index";
-const FORMAT_VERSION: u32 = 1;
+const FORMAT_VERSION: u32 = 2;
 /// Rows in memory at which a checkpoint is written: those of 2,000 rewards, or about 2 MiB. With
 /// more, a start would replay more blocks; with fewer, small wallets would each open a database.
 const CHECKPOINT_ROWS: usize = if IS_FOR_TESTS { 60 } else { 12_000 };

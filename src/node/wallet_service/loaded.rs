@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::address_cache::{AddressCache, AddressDisplay};
 use super::context::WalletContext;
 use super::error::Error;
+use super::fate::LossLog;
 use super::index::Index;
 use super::rescan;
 use super::sync::SyncState;
@@ -65,6 +66,7 @@ struct State {
     is_unloaded: bool,
     /// Whether the last background sync failed, so that a lasting failure is logged only once.
     has_sync_failed: bool,
+    losses: LossLog,
 }
 
 /// When an unlocked wallet relocks: by real time or by the node's clock, whichever comes first. A
@@ -250,22 +252,25 @@ impl LoadedWallet {
         self.state().with(&self.inner.path, context, work)
     }
 
-    /// Syncs the wallet, and rebroadcasts its pending transactions if requested. Does nothing if
-    /// the wallet has no file or has been unloaded. Returns `false` after a failure, which is
+    /// Syncs the wallet, logs its lost payments, and rebroadcasts its pending transactions if
+    /// requested. Does nothing if the wallet has no file or has been unloaded. Returns `false` after a failure, which is
     /// logged. Blocking.
     pub(crate) fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
         let (mut state, path) = (self.state(), &self.inner.path);
         if state.is_unloaded || !path.exists() {
             return true;
         }
-        let mut synced = state.with(path, context, |_| ());
+        let (wallet, mut losses) = (self.name(), std::mem::take(&mut state.losses));
+        let mut synced = state.with(path, context, |open| {
+            losses.update(context, open, wallet, should_rebroadcast);
+        });
+        state.losses = losses;
         // The first sync has processed the evictions that would pause a transaction again.
         if should_rebroadcast && let Some(sync_state) = &mut state.sync_state {
             sync_state.rebroadcaster.retry_all();
             synced = state.with(path, context, |_| ());
         }
         let had_failed = std::mem::replace(&mut state.has_sync_failed, synced.is_err());
-        let wallet = self.name();
         match &synced {
             Ok(()) if had_failed => log::info!(wallet, "the wallet is in sync again"),
             Ok(()) | Err(Error::ShuttingDown) => {}

@@ -10,11 +10,12 @@
 //! | `loaded` | one loaded wallet: its lock, unlock timer and locked coins |
 //! | `sync`, `rescan` | keeping the transaction store in sync with the chain and mempool |
 //! | `index` | a large wallet's transaction store on disk |
-//! | `candidates` | the coins that are offered to coin selection |
+//! | `candidates`, `merge` | the coins that are offered to coin selection, or merged |
 //! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
 //! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
 //! | `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
 //! | `addresses`, `address_cache` | labels, groupings and totals; cached descriptors |
+//! | `fate` | whether a payment has arrived, still can, or is lost |
 //! | `payments` | what a transaction means to the wallets' owner |
 //! | `startup` | the list of wallets to load at startup |
 //! | `context`, `error` | the node services that wallets use; errors |
@@ -25,10 +26,12 @@ mod candidates;
 mod conflicts;
 mod context;
 mod error;
+pub(crate) mod fate;
 pub(crate) mod fee_bump;
 mod history;
 mod index;
 mod loaded;
+mod merge;
 mod payments;
 pub(crate) mod psbt;
 mod rebroadcast;
@@ -39,22 +42,25 @@ mod sync;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use std::{fs, io};
 
 pub(crate) use address_cache::AddressDisplay;
+pub(crate) use candidates::origin;
 pub(crate) use context::WalletContext;
 pub(crate) use error::{BumpError, Error};
 pub(crate) use index::INDEX_DIRECTORY;
 pub(crate) use loaded::{LoadedWallet, OpenWallet};
+pub(crate) use merge::coins_to_merge;
 pub use payments::{Payment, PaymentKind};
 use quarry_core::primitives::{Amount, Transaction};
 use quarry_core::util::log;
+use quarry_core::util::sync::lock;
 pub(crate) use rebroadcast::{abandon, wallet_transaction};
 pub use startup::check_startup_wallets;
 
-use crate::wallet::{self, TxStore, Wallet, WalletError};
+use crate::wallet::{self, Outgoing, TxStore, Wallet, WalletError};
 
 /// The wallets of a data directory. Clones share the same wallets.
 ///
@@ -71,6 +77,9 @@ struct Inner {
     data_dir: PathBuf,
     /// Keyed by wallet name; the default wallet's name is empty.
     loaded: Mutex<BTreeMap<String, LoadedWallet>>,
+    /// Held while a wallet that is not loaded is open, and to load or unload one. Only one instance of
+    /// a wallet can open its index.
+    opening: Mutex<()>,
 }
 
 impl WalletService {
@@ -83,6 +92,7 @@ impl WalletService {
             inner: Arc::new(Inner {
                 data_dir,
                 loaded: Mutex::new(BTreeMap::from([(String::new(), default)])),
+                opening: Mutex::default(),
             }),
             max_tx_fee: Amount::from_units(wallet::ABSURD_FEE).expect("0.1 coin is a valid amount"),
         }
@@ -137,6 +147,40 @@ impl WalletService {
         }
     }
 
+    /// Like [`select`](Self::select), but opens a wallet that is not loaded just for `work`. Loading it
+    /// would change which wallet the calls of other clients reach. Blocking.
+    pub(crate) fn with_any<T>(
+        &self,
+        name: Option<&str>,
+        work: impl FnOnce(&LoadedWallet) -> T,
+    ) -> Result<T, Error> {
+        let name = match (self.select(name), name) {
+            (Err(Error::NotLoaded), Some(name)) => name,
+            (selected, _) => return Ok(work(&selected?)),
+        };
+        let _opening = lock(&self.inner.opening);
+        let opened = LoadedWallet::new(name.to_owned(), self.path_of(name)?);
+        Ok(work(&self.select(Some(name)).unwrap_or(opened)))
+    }
+
+    /// Rebroadcasts the unconfirmed payments of the wallets that are not loaded. After a crash, only
+    /// their journals may have them. Blocking.
+    fn rebroadcast_unloaded(&self, context: &WalletContext) {
+        let chain = context.spec().chain_id();
+        let is_unconfirmed = |sent: &Outgoing| {
+            !sent.abandoned && matches!(context.reader().transaction(&sent.txid), Ok(None))
+        };
+        let has_work = |keys: &mut Wallet| keys.outgoing(&chain).any(is_unconfirmed);
+        let mut names = self.names_on_disk().unwrap_or_default();
+        names.retain(|name| self.select(Some(name)).is_err());
+        for name in names {
+            // A wallet that cannot be opened reports that when its user selects it.
+            let _ = self.with_any(Some(&name), |wallet| {
+                wallet.with_keys(has_work).is_ok_and(|has| has) && wallet.sync(context, false)
+            });
+        }
+    }
+
     /// The names of the loaded wallets.
     pub(crate) fn names(&self) -> Vec<String> {
         let loaded = self.loaded();
@@ -178,6 +222,7 @@ impl WalletService {
     /// # Errors
     /// A wallet with this name is already loaded.
     pub(crate) fn load(&self, name: &str, wallet: Wallet) -> Result<LoadedWallet, Error> {
+        let _opening = lock(&self.inner.opening);
         let mut loaded = self.loaded();
         // The default wallet has an entry even before its file is created.
         if !name.is_empty() && loaded.contains_key(name) {
@@ -267,6 +312,7 @@ impl WalletService {
     /// # Errors
     /// The wallet is not loaded.
     pub(crate) fn unload(&self, name: &str) -> Result<(), Error> {
+        let _opening = lock(&self.inner.opening);
         let wallet = self.loaded().remove(name).ok_or(Error::NotLoaded)?;
         wallet.unload();
         Ok(())
@@ -274,7 +320,6 @@ impl WalletService {
 
     fn loaded(&self) -> MutexGuard<'_, BTreeMap<String, LoadedWallet>> {
         // Poisoning is ignored: single inserts and removals cannot leave the map inconsistent.
-        let lock = self.inner.loaded.lock();
-        lock.unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner.loaded)
     }
 }

@@ -8,15 +8,12 @@ use quarry_core::util::log;
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
+use super::fate::SETTLED_DEPTH;
 use super::history;
 use super::loaded::OpenWallet;
 use crate::events::{ChainEvent, Event, MempoolEvent, RemovalReason};
 use crate::mempool::RejectError;
 use crate::wallet::{Outgoing, TxStatus, TxStore, Wallet, WalletError};
-
-/// Depth, of confirmation or conflict, at which a transaction may be pruned from the journal. It
-/// stays in the history.
-const SETTLED_DEPTH: i64 = 100;
 
 /// Appends transactions to the wallet's journal, which occasionally prunes settled ones.
 ///
@@ -32,10 +29,12 @@ pub(crate) fn record_outgoing(
     wallet.record_outgoing(chain, sent, |sent| is_settled(tx_store, sent))
 }
 
-/// Whether a transaction may be pruned. Only the journal has comments, so those stay for good.
+/// Whether a transaction may be pruned from the journal. It stays in the history. Only the journal has
+/// comments, so those stay for good.
 fn is_settled(tx_store: &TxStore, sent: &Outgoing) -> bool {
     let place = tx_store.status(&sent.txid);
-    let is_buried = place.is_some_and(|place| tx_store.confirmations(place).abs() >= SETTLED_DEPTH);
+    let is_buried =
+        place.is_some_and(|place| tx_store.confirmations(place).abs() >= SETTLED_DEPTH.into());
     let has_comments = !sent.comment.is_empty() || !sent.to.is_empty();
     (is_buried || sent.abandoned) && !has_comments
 }
@@ -157,9 +156,14 @@ pub(crate) fn abandon(
     open: &mut OpenWallet<'_>,
     txid: &Txid,
 ) -> Result<(), Error> {
-    let status = open.tx_store.status(txid);
-    if status.ok_or(Error::UnknownTransaction)? == TxStatus::Abandoned {
-        return Ok(());
+    let tx = open.tx_store.transaction(txid);
+    let tx = tx.ok_or(Error::UnknownTransaction)?;
+    if tx.place == TxStatus::Abandoned {
+        // Its status may only follow from a reward that is missing.
+        if !tx.is_coinbase {
+            open.tx_store.mark_abandoned(txid);
+        }
+        return history::save(context, open.wallet, (open.tx_store, open.index));
     }
     let abandoned = open.tx_store.abandon_set(txid);
     if abandoned.is_empty() {

@@ -4,15 +4,18 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 
+use itertools::Itertools;
+use quarry_core::keys::sign_input_randomized;
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
 use quarry_core::util::log;
 
-use super::candidates::Candidates;
+use super::candidates::{Candidates, origin};
 use super::context::WalletContext;
 use super::error::{Error, db_read};
+use super::fate;
 use super::loaded::OpenWallet;
 use super::rebroadcast::{is_premature, record_outgoing};
-use crate::mempool::{EntryInfo, TxSource};
+use crate::mempool::{EntryInfo, Policy, TxSource};
 use crate::wallet::spend::ancestors::{self, Relative};
 use crate::wallet::spend::coin_selection::{INPUT_BYTES, tx_bytes};
 use crate::wallet::spend::tx_builder::{self, FeeTerms};
@@ -41,7 +44,7 @@ pub(crate) struct SpendRequest {
     pub(crate) confirmations: RangeInclusive<u32>,
     /// Whether unconfirmed outputs of other wallets' transactions may be spent.
     pub(crate) include_unsafe: bool,
-    /// The transaction's `nLockTime`; `None` discourages fee sniping.
+    /// The transaction's `nLockTime`; `None` discourages fee sniping, where that is safe.
     pub(crate) lock_time: Option<u32>,
     /// Minimum absolute fee, regardless of the fee rate.
     pub(crate) least_fee: Amount,
@@ -125,6 +128,8 @@ const MAX_EXCLUDED_PARENTS: u32 = 100;
 /// Maximum number of mempool transactions considered for the ancestors' fee, which takes quadratic
 /// time. The mempool accepts far fewer ancestors, and an omitted descendant only raises the fee.
 const MAX_RELATIVES: usize = 500;
+/// The part of a block that its header and a coinbase need, in bytes.
+const BLOCK_OVERHEAD: u64 = 300;
 /// Maximum number of change addresses that spending reveals. This many fill half of the maximum
 /// wallet file size; a full file could not be written, and the wallet could never spend again.
 /// Lower in tests so that they reach it.
@@ -150,7 +155,7 @@ pub(crate) fn spendable(
     coins.map(|coin| wallet_coin(&coin)).collect()
 }
 
-fn is_spendable(open: &OpenWallet<'_>, coin: &ListedCoin, include_unsafe: bool) -> bool {
+pub(super) fn is_spendable(open: &OpenWallet<'_>, coin: &ListedCoin, include_unsafe: bool) -> bool {
     !coin.is_immature
         && (coin.is_trusted || include_unsafe)
         && !open.locked_coins.contains(&coin.outpoint)
@@ -221,8 +226,8 @@ pub(crate) fn previous_coins(
         .collect())
 }
 
-/// Selects coins and builds the unsigned transaction, trying confirmed coins first and unsafe ones
-/// last. A change address is revealed only if there is change.
+/// Selects the safest coins that suffice, and builds the unsigned transaction. A change address is
+/// revealed only if there is change.
 pub(crate) fn prepare(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
@@ -242,64 +247,87 @@ pub(crate) fn prepare(
         address: request.from,
         is_eligible: &is_eligible,
     });
-    let target = request.missing_value().unwrap_or(Amount::MAX);
+    let missing = request.missing_value();
+    let target = missing.unwrap_or(Amount::MAX);
     let found: Vec<ListedCoin> = candidates.iter().flat_map(|it| it.near(target)).collect();
-    let from: Vec<WalletCoin> = found.iter().map(wallet_coin).collect();
-    let confirmed = from.iter().filter(|coin| coin.confirmations > 0);
-    let confirmed: Vec<WalletCoin> = confirmed.copied().collect();
     let change = request.change.or(request.from);
-    let lock_time = request.lock_time.unwrap_or_else(|| {
-        let tip = context.reader().tip();
-        tx_builder::anti_fee_sniping_lock_time(tip.height, tip.header.time, context.now())
-    });
     let outputs = request.recipients.len() as u64;
+    let block_space = u64::from(context.spec().max_block_size).saturating_sub(BLOCK_OVERHEAD);
     let payment = Payment {
         fee_payers: request.fee_payers,
         change_position: request.change_position,
         fixed: request.fixed,
-        lock_time,
+        lock_time: (request.lock_time).unwrap_or_else(|| automatic_lock_time(context)),
         least_fee: request.least_fee,
         replaceable: request.replaceable,
-        max_bytes: request.max_bytes,
+        max_bytes: request.max_bytes.min(block_space),
         ..Payment::new(
             request.recipients,
             request.fee_rate,
             change.unwrap_or(PubkeyHash::ZERO),
-            confirmed,
+            Vec::new(),
         )
     };
-    let mut prepared = match prepare_package(context, &payment, request.max_fee) {
-        // Confirmed coins may be too small to fit the size limit where one unconfirmed coin would
-        // do.
-        Err(PaymentError::NotEnoughFunds { .. } | PaymentError::TooLarge { .. }) => {
-            let with = |from| {
-                let payment = Payment {
-                    from,
-                    ..payment.clone()
-                };
-                prepare_with_unconfirmed(context, payment, request.max_fee)
-            };
-            let with_other_coins = |error| match (error, &candidates) {
-                (Error::Payment(PaymentError::NotEnoughFunds { available, needed }), Some(all)) => {
-                    let offered = found.iter().map(|coin| coin.outpoint).collect();
-                    all.shortfall(&offered, (available, needed), payment.fee_rate, outputs)
-                        .into()
-                }
-                (error, _) => error,
-            };
-            let safe = found.iter().filter(|coin| open.is_safe(coin));
-            let safe: Vec<WalletCoin> = safe.map(wallet_coin).collect();
-            let preferred = (safe.len() < from.len()).then(|| with(safe).ok()).flatten();
-            preferred
-                .map_or_else(|| with(from), Ok)
-                .map_err(|error| with_stuck_transaction(context, open, with_other_coins(error)))?
-        }
-        other => other?,
+    let prepare_from = |from: &[WalletCoin]| {
+        let payment = Payment {
+            from: from.to_vec(),
+            ..payment.clone()
+        };
+        prepare_within_limits(context, payment, request.max_fee)
     };
+    let with_other_coins = |error| match (error, &candidates) {
+        (Error::Payment(PaymentError::NotEnoughFunds { available, needed }), Some(all)) => {
+            let offered = found.iter().map(|coin| coin.outpoint).collect();
+            all.shortfall(&offered, (available, needed), payment.fee_rate, outputs)
+                .into()
+        }
+        (error, _) => error,
+    };
+    // Either version of a bumped transaction may confirm, so their outputs come last.
+    let risk = |it: &ListedCoin| {
+        let origin = origin(context, open.tx_store, it.outpoint, it.coin);
+        (!open.is_safe(it), origin, it.confirmations == 0)
+    };
+    let ranked = found.iter().map(|coin| (risk(coin), wallet_coin(coin)));
+    let mut prepared = with_safest(ranked, missing.unwrap_or(Amount::ZERO), prepare_from)
+        .map_err(|error| with_stuck_transaction(context, open, with_other_coins(error)))?;
     if prepared.change.is_some() && change.is_none() {
         prepared.set_change_address(&change_address(context, open)?);
     }
     Ok(prepared)
+}
+
+/// Calls `prepare` with the coins up to the lowest risk with which it succeeds. It cannot succeed with
+/// less than the value `least`. If it never does, returns its error with all coins.
+fn with_safest<Risk: Ord + Copy>(
+    ranked: impl Iterator<Item = (Risk, WalletCoin)>,
+    least: Amount,
+    prepare: impl Fn(&[WalletCoin]) -> Result<PreparedTransaction, Error>,
+) -> Result<PreparedTransaction, Error> {
+    let (risks, coins): (Vec<Risk>, Vec<WalletCoin>) = ranked.sorted_by_key(|it| it.0).unzip();
+    let (mut ends, mut total) = (Vec::new(), 0_u64);
+    for end in 1..coins.len() {
+        total = total.saturating_add(coins[end - 1].coin.value.units());
+        if total >= least.units() && risks[end - 1] != risks[end] {
+            ends.push(end);
+        }
+    }
+    // The first set fails only for its fee, its size or the mempool's limits.
+    if let Some(Ok(prepared)) = ends.first().map(|end| prepare(&coins[..*end])) {
+        return Ok(prepared);
+    }
+    let first_success = ends.partition_point(|end| prepare(&coins[..*end]).is_err());
+    prepare(ends.get(first_success).map_or(&coins, |end| &coins[..*end]))
+}
+
+/// Where the difficulty retargets, a chain with more work can be lower. A lock time would then hold a
+/// payment back until the old height returns.
+fn automatic_lock_time(context: &WalletContext) -> u32 {
+    if context.retargets() {
+        return 0;
+    }
+    let tip = context.reader().tip();
+    tx_builder::anti_fee_sniping_lock_time(tip.height, tip.header.time, context.now())
 }
 
 /// Builds a transaction that reaches the payment's fee rate together with its unconfirmed
@@ -313,6 +341,7 @@ fn prepare_package(
     let mut terms = FeeTerms {
         ancestor_fee: Amount::ZERO,
         max_fee,
+        dust_limit: Policy::default().dust_limit.units(),
     };
     // Each round keeps the previous round's inputs, so it is the last one unless it adds an input.
     loop {
@@ -394,8 +423,8 @@ pub(super) fn ancestor_fee(
 /// Returns a change address, normally a new one.
 ///
 /// Rejected and unsent transactions leave unused change addresses behind. Once [`GAP_LIMIT`]
-/// consecutive ones are unused, the oldest of them is reused, because a wallet restored from the
-/// recovery phrase would not scan further. From [`MAX_CHANGE_ADDRESSES`] on, the newest address is
+/// consecutive ones are unused, the oldest of them is reused, because other BIP44 wallets
+/// would not scan further. From [`MAX_CHANGE_ADDRESSES`] on, the newest address is
 /// reused.
 pub(crate) fn change_address(
     context: &WalletContext,
@@ -421,9 +450,9 @@ pub(crate) fn change_address(
     }
 }
 
-/// Coin selection including unconfirmed coins. Excludes those that are worth less than their
-/// ancestors' missing fee, and those whose spending would exceed the mempool's chain limits.
-fn prepare_with_unconfirmed(
+/// Coin selection that excludes the unconfirmed coins that are worth less than their ancestors'
+/// missing fee, and those whose spending would exceed the mempool's chain limits.
+fn prepare_within_limits(
     context: &WalletContext,
     mut payment: Payment,
     max_fee: Amount,
@@ -516,6 +545,25 @@ pub(crate) fn sign(
     Ok(wallet::sign_prepared(context.spec(), prepared, key_for)?)
 }
 
+/// Like [`sign`], but with a txid that no other copy of the wallet can produce. Otherwise two equal
+/// payments from two copies would be one transaction, and neither sender would learn of that. Chains
+/// for tests keep their repeatable txids.
+fn sign_uniquely(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    prepared: PreparedTransaction,
+) -> Result<SignedTransaction, Error> {
+    let owner = prepared.coins.first().map(|it| it.coin.pubkey_hash);
+    let mut signed = sign(context, open, prepared)?;
+    if let Some(owner) = owner.filter(|_| context.retargets())
+        && let Some(key) = open.wallet.secret_key_for(&owner)?
+    {
+        sign_input_randomized(&mut signed.tx, 0, &key);
+        signed.txid = signed.tx.txid();
+    }
+    Ok(signed)
+}
+
 /// Signs a transaction, records it and submits it to the mempool. Recording comes first, so that
 /// after a crash the wallet knows every transaction that peers may have. A transaction whose lock
 /// time has not passed stays in the wallet, which broadcasts it later.
@@ -526,7 +574,8 @@ pub(crate) fn send(
     metadata: TxMetadata,
 ) -> Result<SignedTransaction, Error> {
     open.index.check()?;
-    let signed = sign(context, open, prepared)?;
+    let signed = sign_uniquely(context, open, prepared)?;
+    fate::abandon_repeated(context, open, &signed.tx)?;
     let (txid, now) = (signed.txid, context.now());
     let chain = context.spec().chain_id();
     let sent = Outgoing {

@@ -19,12 +19,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::conflicts::find_conflicts;
 use super::context::WalletContext;
-use super::error::Error;
+use super::error::{Error, db_read};
 use super::index::Index;
 use super::rebroadcast::Rebroadcaster;
 use super::{WalletService, history, rescan};
 use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, RemovalReason};
-use crate::wallet::{AddressRanges, GAP_LIMIT, TxStore, Wallet, coinbase_confirmations};
+use crate::wallet::{AddressRanges, LOOKAHEAD, TxStore, Wallet, coinbase_confirmations};
 
 /// Maximum sync attempts. An attempt is repeated if events were missed or more wallet addresses
 /// were discovered, and each one leaves less to scan.
@@ -132,7 +132,7 @@ impl SyncState {
     }
 
     /// Rescans from the index's checkpoint, or else from the genesis block. Returns `None` if it
-    /// must be retried because of a reorg or newly discovered addresses.
+    /// must be retried because of a reorg.
     fn load(
         context: &WalletContext,
         wallet: &mut Wallet,
@@ -140,29 +140,27 @@ impl SyncState {
     ) -> Result<Option<Self>, Error> {
         let spec = context.spec();
         let coin_type = spec.coin_type;
-        let lookahead: HashSet<PubkeyHash> = wallet.lookahead(coin_type).into_iter().collect();
         let mut failure = None;
-        let mut is_used = |hash: &PubkeyHash| match context.is_used(hash) {
-            Ok(used) => used,
-            Err(error) => {
+        let mut or_unused = |used: Result<bool, Error>| {
+            used.unwrap_or_else(|error| {
                 failure.get_or_insert(error);
                 false
-            }
+            })
         };
-        let more = BTreeSet::from_iter(wallet.undiscovered(coin_type, &mut is_used)?);
-        let has_more = !more.is_empty();
-        if has_more {
+        // `load_mempool` finds the addresses that only the mempool pays.
+        let is_in_chain = |hash: &_| or_unused(db_read(context.reader().has_history(hash)));
+        let more = BTreeSet::from_iter(wallet.undiscovered(coin_type, is_in_chain)?);
+        if !more.is_empty() {
             wallet.discover(coin_type, |hash| more.contains(hash))?;
         }
         // Discover imported ranges up front: each rescan finds only one gap limit of addresses, and
         // there may be thousands.
-        wallet.discover_imported(coin_type, &mut is_used)?;
+        wallet.discover_imported(coin_type, |hash| or_unused(context.is_used(hash)))?;
         if let Some(error) = failure {
             return Err(error);
         }
-        if has_more {
-            return Ok(None);
-        }
+        let lookahead = wallet.unrevealed(coin_type, LOOKAHEAD, None);
+        let lookahead: HashSet<PubkeyHash> = lookahead.into_iter().collect();
         let mut index = Index::new(context, wallet);
         let watched = wallet.watched(coin_type).chain(lookahead.iter().copied());
         let resumed = index.resume(context, wallet, watched)?;
@@ -304,11 +302,8 @@ impl SyncState {
         // Every newly revealed address must have been in the lookahead. The lookahead is empty if
         // the wallet had no account for this network, and a restored phrase may have old history
         // there.
-        let (reach, lookahead) = if self.lookahead.is_empty() {
-            (0, wallet.lookahead(coin_type))
-        } else {
-            (GAP_LIMIT, wallet.lookahead_since(coin_type, &self.extent))
-        };
+        let before = (!self.lookahead.is_empty()).then_some(&self.extent);
+        let reach = before.map_or(0, |_| LOOKAHEAD);
         let was_seen =
             |now: u32, before: u32| now.checked_sub(before).is_some_and(|new| new <= reach);
         if !was_seen(extent.external, self.extent.external)
@@ -316,6 +311,7 @@ impl SyncState {
         {
             return Ok(false);
         }
+        let lookahead = wallet.unrevealed(coin_type, LOOKAHEAD, before);
         for hash in lookahead.iter().chain(&imported) {
             if context.is_used(hash)? {
                 return Ok(false);
@@ -484,6 +480,8 @@ impl WalletService {
         context: WalletContext,
         cancel: CancellationToken,
     ) -> Result<(), JoinError> {
+        let (service, inner) = (self.clone(), context.clone());
+        spawn_blocking(move || service.rebroadcast_unloaded(&inner)).await?;
         let mut last_rebroadcast = Instant::now();
         loop {
             // Subscribe before syncing, so that an event during the pass triggers the next one.

@@ -8,7 +8,7 @@ mod join;
 mod status_line;
 
 use std::fs::File;
-use std::io;
+use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -288,7 +288,15 @@ fn mine_to(context: &Context) -> CliResult<Option<PubkeyHash>> {
     }
     match given {
         Some(payout) => Ok(Some(payout)),
-        None => wallet_access::payout(context).map(Some),
+        None => {
+            let is_new = !context.wallet_file.exists();
+            let payout = wallet_access::payout(context)?;
+            // Otherwise standard error is the log, which a program may parse.
+            if is_new && io::stderr().is_terminal() {
+                wallet_access::note_recovery_phrase(context);
+            }
+            Ok(Some(payout))
+        }
     }
 }
 

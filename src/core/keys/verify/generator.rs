@@ -2,12 +2,15 @@
 
 use std::sync::LazyLock;
 
+use k256::ecdsa::VerifyingKey;
+use k256::elliptic_curve::PrimeField;
 use k256::elliptic_curve::point::AffineCoordinates;
-use k256::{ProjectivePoint, Scalar};
+use k256::{AffinePoint, ProjectivePoint, Scalar};
 
 use super::field::Element;
 use super::point::{Affine, Jacobian, to_affine};
 use super::sums::{Summand, sum_all};
+use crate::primitives::{PubkeyHash, hash160};
 
 /// Number of signed base-256 digits in a scalar: one for each byte, and a carry.
 const DIGITS: usize = 33;
@@ -57,11 +60,35 @@ pub(super) fn multiples(scalars: &[Scalar]) -> Vec<Option<Affine>> {
     sum_all(scalars.len(), &TABLE, &summands)
 }
 
+/// Returns the hash of `key` + t · G for each tweak t, as BIP32 derives child keys. Returns `None` if
+/// a tweak or a sum is no valid key. The time depends on the tweaks, so they must not be secret.
+pub fn tweaked_key_hashes(key: &VerifyingKey, tweaks: &[[u8; 32]]) -> Option<Vec<PubkeyHash>> {
+    let key = coordinates(key.as_affine())?;
+    let scalar = |tweak: &[u8; 32]| Scalar::from_repr((*tweak).into()).into_option();
+    let scalars: Vec<Scalar> = tweaks.iter().map(scalar).collect::<Option<_>>()?;
+    let add_key = |multiple: Option<Affine>| {
+        let mut sum = Jacobian::from(multiple?);
+        sum.add(&key);
+        (!sum.is_infinity()).then_some(sum)
+    };
+    let sums = multiples(&scalars).into_iter().map(add_key);
+    let hash = |point: Affine| {
+        let mut compressed = [2 + u8::from(point.y.is_odd()); 33];
+        compressed[1..].copy_from_slice(&point.x.to_bytes());
+        hash160(&compressed)
+    };
+    let sums = to_affine(&sums.collect::<Option<Vec<_>>>()?);
+    Some(sums.into_iter().map(hash).collect())
+}
+
 fn multiple_by_k256(scalar: &Scalar) -> Option<Affine> {
     if *scalar == Scalar::ZERO {
         return None;
     }
-    let point = ProjectivePoint::mul_by_generator_vartime(scalar).to_affine();
+    coordinates(&ProjectivePoint::mul_by_generator_vartime(scalar).to_affine())
+}
+
+fn coordinates(point: &AffinePoint) -> Option<Affine> {
     Some(Affine {
         x: Element::from_bytes(&point.x().into())?,
         y: Element::from_bytes(&point.y().into())?,

@@ -9,7 +9,7 @@
 //! | `lockstep` | fast path without hints, which also computes them |
 //! | `claim` | a check, parsed for both paths |
 //! | `pippenger` | multi-scalar multiplication |
-//! | `generator` | multiples of G from a table |
+//! | `generator` | multiples of G from a table, also for the addresses that a wallet watches ahead |
 //! | `sums` | affine additions with shared inversions |
 //! | `point`, `scalar`, `field` | variable-time arithmetic |
 //! | `fuzzing` | access for the fuzz target |
@@ -28,6 +28,7 @@ mod sums;
 mod tests;
 
 use self::claim::Claim;
+pub use self::generator::tweaked_key_hashes;
 use super::secp::{PublicKey, Signature, verify};
 
 /// Number of hinted signatures from which a larger batch gains little.

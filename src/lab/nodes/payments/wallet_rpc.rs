@@ -1,5 +1,6 @@
 //! The calls to a node's default wallet and to its block generation.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
@@ -47,7 +48,8 @@ pub(crate) fn mine(
     client.get_within("generatetoaddress", json!([count, address]), MINING_TIMEOUT)
 }
 
-/// Returns the coins that a node's default wallet can spend, the oldest first.
+/// Returns the coins that a node's default wallet can spend: confirmed ones first, and then by the
+/// wallet's own rule, those that a reorg is least likely to erase.
 pub(crate) fn spendable(client: &NodeClient) -> Result<Vec<Utxo>, LabError> {
     confirmed(client, 0)
 }
@@ -56,7 +58,7 @@ pub(crate) fn spendable(client: &NodeClient) -> Result<Vec<Utxo>, LabError> {
 pub(super) fn confirmed(client: &NodeClient, confirmations: u32) -> Result<Vec<Utxo>, LabError> {
     let mut unspent: Vec<UnspentEntry> = client.get("listunspent", json!([confirmations]))?;
     unspent.retain(|entry| entry.spendable);
-    unspent.sort_by_key(|entry| std::cmp::Reverse(entry.confirmations));
+    unspent.sort_by_key(|it| (it.confirmations == 0, it.origin, Reverse(it.confirmations)));
     let utxo = |entry: UnspentEntry| Utxo {
         outpoint: OutPoint {
             txid: entry.txid,

@@ -54,6 +54,23 @@ pub(crate) enum Shortfall {
 /// Can record a transaction, or keep it from being sent.
 pub(crate) type Approval<'a> = &'a dyn Fn(&Signed) -> Result<(), LabError>;
 
+/// Selects among the first of `coins` that suffice. If all do not, returns their total instead.
+fn select_first(
+    mut coins: Vec<Utxo>,
+    amount: Amount,
+    fee: Option<Amount>,
+) -> Result<Funding, Amount> {
+    // Coins that match the amount exactly would leave nothing for the automatic fee.
+    let needed = amount.units().saturating_add(fee.map_or(1, Amount::units));
+    let mut sum = 0;
+    let last = coins.iter().position(|coin| {
+        sum += coin.amount.units();
+        sum >= needed
+    });
+    coins.truncate(last.map_or(usize::MAX, |last| last + 1));
+    Funding::select(coins, amount, fee)
+}
+
 /// The actions that use the wallets of a lab's nodes.
 pub(crate) struct Wallets<'a> {
     reconciler: &'a Reconciler,
@@ -231,11 +248,11 @@ impl<'a> Wallets<'a> {
         });
         if !others.is_empty() {
             let shared = self.shared(&coins, &others);
-            if let Ok(funding) = Funding::select(shared.cloned().collect(), amount, fee) {
+            if let Ok(funding) = select_first(shared.cloned().collect(), amount, fee) {
                 return Ok(Ok(funding));
             }
         }
-        Ok(Funding::select(coins, amount, fee))
+        Ok(select_first(coins, amount, fee))
     }
 
     /// Selects the safest coins that suffice for a payment.

@@ -188,7 +188,7 @@ fn summary(address: &Address, (coins, units): (usize, u128), delta: &AddressDelt
             dt { "Address" } dd.mono { (address) }
             dt { "Public key hash" } dd.mono { (address.pubkey_hash()) }
             dt { "Balance" }
-            dd { (coins_text(units)) " in " (count(coins, "coin")) }
+            dd { (coins_text(units)) " in " (count(coins, "unspent output")) }
             @if delta.received > 0 {
                 dt { "Unconfirmed received" } dd { (coins_text(delta.received)) }
             }

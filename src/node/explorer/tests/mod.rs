@@ -258,7 +258,7 @@ fn pages_render_expected_content() {
     assert!(fee.contains("unconfirmed (in the mempool)") && fee.contains("<dt>Fee</dt><dd>1</dd>"));
     let owner = site.page(&format!("/address/{address}"));
     assert!(
-        owner.contains("20 in 1 coin")
+        owner.contains("20 in 1 unspent output")
             && owner.contains("Unconfirmed spent")
             && owner.contains(&tx.txid().to_string())
     );

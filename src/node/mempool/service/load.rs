@@ -42,6 +42,8 @@ pub fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
 #[derive(Default)]
 pub(super) struct Loader {
     file: Option<PathBuf>,
+    /// Whether the file stays as it is at shutdown.
+    is_read_only: bool,
     queue: VecDeque<Saved>,
     /// Number of transactions in the file at startup.
     saved_count: usize,
@@ -52,9 +54,10 @@ pub(super) struct Loader {
 }
 
 impl Loader {
-    pub(super) fn new(file: Option<PathBuf>) -> Self {
+    pub(super) fn new(file: PathBuf, is_read_only: bool) -> Self {
         Self {
-            file,
+            file: Some(file),
+            is_read_only,
             ..Self::default()
         }
     }
@@ -200,6 +203,7 @@ impl Loader {
 
     pub(super) fn save_on_shutdown(&self, pool: &Pool, clock: &Clock) {
         if self.file.is_some()
+            && !self.is_read_only
             && let Err(error) = self.save(pool, clock)
         {
             log::warn!(

@@ -91,7 +91,7 @@ pub fn spawn(
     policy: Policy,
     clock: Clock,
 ) -> std::io::Result<(MempoolHandle, MempoolTask)> {
-    start(chain, policy, clock, None)
+    start(chain, policy, clock, Loader::default())
 }
 
 /// Starts the mempool thread for `chain`. The mempool is loaded from `file`, and saved to it on
@@ -105,14 +105,23 @@ pub fn spawn_with_file(
     clock: Clock,
     file: PathBuf,
 ) -> std::io::Result<(MempoolHandle, MempoolTask)> {
-    start(chain, policy, clock, Some(file))
+    start(chain, policy, clock, Loader::new(file, false))
+}
+
+/// Like [`spawn_with_file`], but does not save the mempool on shutdown.
+pub(crate) fn spawn_read_only(
+    chain: ChainHandle,
+    clock: Clock,
+    file: PathBuf,
+) -> std::io::Result<(MempoolHandle, MempoolTask)> {
+    start(chain, Policy::default(), clock, Loader::new(file, true))
 }
 
 fn start(
     chain: ChainHandle,
     policy: Policy,
     clock: Clock,
-    file: Option<PathBuf>,
+    loader: Loader,
 ) -> std::io::Result<(MempoolHandle, MempoolTask)> {
     let (commands, receiver) = mpsc::channel(COMMAND_QUEUE);
     let (changed, watch) = watch::channel(0);
@@ -136,7 +145,7 @@ fn start(
         clock: Arc::clone(&clock),
         events,
         changed,
-        loader: Loader::new(file),
+        loader,
         orphans: OrphanProcessor::default(),
         verifier: ScriptVerifier::new(cores),
         is_busy: false,

@@ -26,5 +26,6 @@ pub(super) use multiaddr::{
 pub(super) use multicast::MulticastCheck;
 pub(super) use observed::Confirmed;
 pub(super) use own_addresses::OwnAddresses;
+pub(super) use peers_file::PEERS_FILE;
 pub(super) use peers_file::PeerStore;
-pub use peers_file::check_peers_file;
+pub use peers_file::{check_peers_file, has_had_peers};

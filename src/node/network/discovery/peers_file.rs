@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::address_book::{AddressBook, FilePeers, PeerAddresses};
 use crate::network::peers::{BanEntry, BanTarget, Bans, PeerTable};
 
+pub(crate) const PEERS_FILE: &str = "peers.json";
 /// Outbound peers that are dialed first after a restart, to prevent eclipse attacks at startup.
 const MAX_ANCHORS: usize = 2;
 /// Maximum file size in bytes; we never write a larger file.
@@ -26,6 +27,15 @@ struct File {
     anchors: Vec<String>,
     #[serde(default)]
     bans: Bans,
+    #[serde(default)]
+    has_had_peers: bool,
+}
+
+impl File {
+    /// Releases up to 27c1dc6 do not write the flag, and addresses expire.
+    fn has_had_peers(&self) -> bool {
+        self.has_had_peers || !self.peers.is_empty()
+    }
 }
 
 /// A borrowing version of [`File`], for serialization.
@@ -35,6 +45,7 @@ struct FileToWrite<'a> {
     peers: FilePeers,
     anchors: &'a [String],
     bans: &'a Bans,
+    has_had_peers: bool,
 }
 
 /// The contents of the peers file, with a flag for unsaved changes.
@@ -44,6 +55,7 @@ pub struct PeerStore {
     table: AddressBook,
     anchors: Vec<String>,
     bans: Bans,
+    has_had_peers: bool,
     changed: bool,
 }
 
@@ -61,6 +73,7 @@ impl PeerStore {
         };
         Self {
             path: path.into(),
+            has_had_peers: file.has_had_peers(),
             table: AddressBook::from_file(file.peers),
             anchors: file.anchors,
             bans: file.bans,
@@ -76,6 +89,13 @@ impl PeerStore {
     pub(crate) fn address_book_mut(&mut self) -> &mut AddressBook {
         self.changed = true;
         &mut self.table
+    }
+
+    /// Records that the node has a peer. Returns true if it has never had one before.
+    pub(crate) fn record_peer(&mut self) -> bool {
+        let is_first = !std::mem::replace(&mut self.has_had_peers, true);
+        self.changed |= is_first;
+        is_first
     }
 
     /// All tried peers: anchors first, then by most recent successful dial.
@@ -152,6 +172,7 @@ impl PeerStore {
             peers: self.table.to_file(),
             anchors: &self.anchors,
             bans: &self.bans,
+            has_had_peers: self.has_had_peers,
         };
         let content = serde_json::to_vec_pretty(&file).ok()?;
         Some((self.path.clone(), content))
@@ -164,6 +185,11 @@ impl PeerStore {
 /// Fails if the file cannot be read or parsed.
 pub fn check_peers_file(path: &Path) -> io::Result<()> {
     read(path).map(drop)
+}
+
+/// Returns whether the node of a network directory has ever known a peer.
+pub fn has_had_peers(dir: &Path) -> bool {
+    read(&dir.join(PEERS_FILE)).is_ok_and(|file| file.is_some_and(|it| it.has_had_peers()))
 }
 
 fn read(path: &Path) -> io::Result<Option<File>> {

@@ -76,7 +76,9 @@ impl Service {
         } else if self.ctx.is_restricted() {
             self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
         }
-        if self.save_timer.fire(now) {
+        // After a crash too, `send` must know that this network has other nodes.
+        let has_first_peer = self.ctx.peers.counts().0 > 0 && self.discovery.store.record_peer();
+        if self.save_timer.fire(now) || has_first_peer {
             self.discovery.save(&mut self.ctx);
         }
         if self.gossip.take_rebroadcast_due(now) {

@@ -26,6 +26,7 @@ pub(super) mod ephemeral;
 mod erase;
 pub(super) mod lock;
 pub(super) mod offline;
+pub(super) mod offline_wallets;
 pub(super) mod open;
 pub(super) mod reindex;
 mod restore;

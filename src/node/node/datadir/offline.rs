@@ -27,7 +27,7 @@ use crate::storage::StorageError;
 pub struct OfflineChain {
     /// `None` once the chain is closed.
     open: Option<(ChainHandle, ChainWriter)>,
-    time: SettableClock,
+    pub(super) time: SettableClock,
 }
 
 /// The result of submitting a block.
@@ -112,7 +112,7 @@ impl OfflineChain {
         self.time.mock_time()
     }
 
-    fn chain(&self) -> &ChainHandle {
+    pub(super) fn chain(&self) -> &ChainHandle {
         let (chain, _) = self
             .open
             .as_ref()

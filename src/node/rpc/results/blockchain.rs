@@ -22,7 +22,7 @@ pub struct GetBlockchainInfo {
     pub time: u32,
     pub(crate) mediantime: u32,
     pub(crate) verificationprogress: f64,
-    pub(crate) initialblockdownload: bool,
+    pub initialblockdownload: bool,
     pub chainwork: Work,
     pub(crate) size_on_disk: u64,
     pub(crate) pruned: bool,

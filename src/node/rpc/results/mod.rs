@@ -42,4 +42,7 @@ pub use transaction::{
 pub(crate) use transaction::{DecodedOutput, Prevout, ScriptPubKey, ScriptSig, SigningError};
 pub use utxo::{GetTxOut, ScanTxOutSet, ScannedUtxo};
 pub(crate) use wallet::WalletBalances;
-pub use wallet::{GetAddressBalance, GetBalances, SendFrom, UnspentEntry};
+pub use wallet::{
+    Direction, GetAddressBalance, GetBalances, GetWalletBalance, ListPayments, MergeOutputs,
+    PaymentEntry, PaymentState, RewardTotals, SendFrom, UnspentEntry,
+};

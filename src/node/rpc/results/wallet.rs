@@ -1,11 +1,11 @@
 //! Results of the wallet methods.
 
-use quarry_core::primitives::Txid;
+use quarry_core::primitives::{Amount, Txid};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::blockchain::BlockId;
-use super::fields::DecimalAmount;
+use super::fields::{DecimalAmount, nullable};
 
 /// The result of `getaddressbalance`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -43,6 +43,108 @@ pub struct SendFrom {
     pub txid: Txid,
     pub fee: DecimalAmount,
     pub change: DecimalAmount,
+    /// Releases up to 27c1dc6 lack this key.
+    pub earlier: Option<Vec<Txid>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shallow_origin: Option<u32>,
+}
+
+/// The result of `getwalletbalance`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct GetWalletBalance {
+    pub balance: DecimalAmount,
+    pub spendable: DecimalAmount,
+    pub immature: DecimalAmount,
+    pub being_spent: DecimalAmount,
+    pub reserved: DecimalAmount,
+    pub locked: DecimalAmount,
+    pub pending: DecimalAmount,
+    pub available: DecimalAmount,
+    pub reserved_by: Vec<Txid>,
+}
+
+impl From<GetAddressBalance> for GetWalletBalance {
+    /// Without a wallet, nothing is reserved or locked, and no unconfirmed output is known as change.
+    fn from(address: GetAddressBalance) -> Self {
+        Self {
+            balance: address.balance,
+            spendable: address.spendable,
+            immature: address.immature,
+            being_spent: address.being_spent,
+            reserved: DecimalAmount(Amount::ZERO),
+            locked: DecimalAmount(Amount::ZERO),
+            pending: address.pending,
+            available: address.spendable,
+            reserved_by: Vec::new(),
+        }
+    }
+}
+
+/// The result of `listpayments`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ListPayments {
+    pub payments: Vec<PaymentEntry>,
+    /// The number of older payments.
+    pub omitted: usize,
+    pub rewards: RewardTotals,
+}
+
+/// A payment in the result of `listpayments`, and the result of `getpayment`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct PaymentEntry {
+    pub txid: Txid,
+    pub direction: Direction,
+    pub addresses: Vec<String>,
+    pub amount: DecimalAmount,
+    #[serde(deserialize_with = "nullable")]
+    pub fee: Option<DecimalAmount>,
+    pub time: u64,
+    pub confirmations: u32,
+    pub state: PaymentState,
+    #[serde(deserialize_with = "nullable")]
+    pub reason: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaced_by: Option<Txid>,
+}
+
+/// Who pays whom.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Direction {
+    Sent,
+    Received,
+    Internal,
+}
+
+/// The states that `docs/wallet.md` describes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum PaymentState {
+    Confirmed,
+    Pending,
+    Waiting,
+    Dropped,
+    Replaced,
+    Lost,
+}
+
+/// A wallet's rewards in the active chain, and those outside it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct RewardTotals {
+    pub count: usize,
+    pub amount: DecimalAmount,
+    pub lost_count: usize,
+    pub lost_amount: DecimalAmount,
+}
+
+/// The result of `mergeoutputs`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct MergeOutputs {
+    #[serde(deserialize_with = "nullable")]
+    pub txid: Option<Txid>,
+    pub inputs: usize,
+    pub fee: DecimalAmount,
+    pub complete: bool,
 }
 
 /// One element of the result of `listunspent`, as clients read it. A wallet may have 100,000 coins,
@@ -66,6 +168,8 @@ pub struct UnspentEntry {
     pub amount: DecimalAmount,
     pub confirmations: u32,
     pub(crate) safe: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<u32>,
     /// Present, like the next two keys, if the transaction is in the mempool.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ancestorcount: Option<u64>,

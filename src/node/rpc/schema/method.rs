@@ -78,6 +78,13 @@ impl Call<'_> {
         })
     }
 
+    /// Runs `read` on the wallet that the request selects, even if that wallet is not loaded.
+    pub(crate) fn read_wallet(&self, read: impl FnOnce(&OpenWallet<'_>) -> RpcResult) -> RpcResult {
+        let context = self.wallet_context();
+        let with_synced = |wallet: &LoadedWallet| wallet.with_synced(&context, |open| read(open));
+        self.context.wallet.with_any(self.wallet, with_synced)??
+    }
+
     /// The node services that wallet operations need.
     pub(crate) fn wallet_context(&self) -> WalletContext {
         self.context.wallet_context()

@@ -74,6 +74,20 @@ impl Node {
         node
     }
 
+    /// A node with a default wallet, on a chain with the maturity and the retargeting of `dev`.
+    pub fn like_dev() -> Self {
+        let spec = ChainSpec {
+            name: "unit".into(),
+            coinbase_maturity: 1,
+            retarget: ChainSpec::dev().retarget,
+            target_spacing: 1,
+            ..ChainSpec::regtest()
+        };
+        let node = Self::start(TestChain::with_spec(spec), Vec::new(), false);
+        Wallet::create(node.dir.path().join("wallet.json"), None).expect("empty directory");
+        node
+    }
+
     fn start(chain: TestChain, users: Vec<RpcUser>, has_miner: bool) -> Self {
         let dir = tempfile::tempdir().expect("temporary directory");
         let runtime = Runtime::new().expect("a runtime");

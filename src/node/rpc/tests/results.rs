@@ -15,9 +15,9 @@ use crate::rpc::methods;
 use crate::rpc::results::{
     AddedNodeEntry, BanEntry, DecodedTransaction, Faucet, GenerateBlock, GetAddressBalance,
     GetBalances, GetBlock, GetBlockHeader, GetBlockchainInfo, GetMempoolInfo, GetMiningInfo,
-    GetMiningStatus, GetNetworkInfo, GetNodeInfo, GetRawTransaction, GetTxOut, LinkEntry,
-    MempoolAcceptEntry, OutputValue, PeerEntry, Reorg, ScanTxOutSet, SendFrom, SignRawTransaction,
-    SpenderEntry, UnspentEntry,
+    GetMiningStatus, GetNetworkInfo, GetNodeInfo, GetRawTransaction, GetTxOut, GetWalletBalance,
+    LinkEntry, ListPayments, MempoolAcceptEntry, MergeOutputs, OutputValue, PaymentEntry,
+    PeerEntry, Reorg, ScanTxOutSet, SendFrom, SignRawTransaction, SpenderEntry, UnspentEntry,
 };
 use crate::rpc::schema::result;
 use crate::rpc::{Client, ClientError};
@@ -63,6 +63,7 @@ fn typed_methods() -> Vec<(&'static str, Vec<ResultType>)> {
         ("getminingstatus", vec![of::<GetMiningStatus>()]),
         ("getnetworkinfo", vec![of::<GetNetworkInfo>()]),
         ("getnodeinfo", vec![of::<GetNodeInfo>()]),
+        ("getpayment", vec![of::<PaymentEntry>()]),
         ("getpeerinfo", vec![of::<Vec<PeerEntry>>()]),
         (
             "getrawtransaction",
@@ -70,8 +71,11 @@ fn typed_methods() -> Vec<(&'static str, Vec<ResultType>)> {
         ),
         ("gettxout", vec![of::<GetTxOut>()]),
         ("gettxspendingprevout", vec![of::<Vec<SpenderEntry>>()]),
+        ("getwalletbalance", vec![of::<GetWalletBalance>()]),
         ("listbanned", vec![of::<Vec<BanEntry>>()]),
+        ("listpayments", vec![of::<ListPayments>()]),
         ("listunspent", vec![of::<Vec<UnspentEntry>>()]),
+        ("mergeoutputs", vec![of::<MergeOutputs>()]),
         ("reorg", vec![of::<Reorg>()]),
         ("scantxoutset", vec![of::<bool>(), of::<ScanTxOutSet>()]),
         ("sendfrom", vec![of::<SendFrom>()]),

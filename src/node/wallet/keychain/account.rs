@@ -1,5 +1,6 @@
 //! A BIP44 account as stored in the wallet file: its xpub and its revealed addresses.
 
+use std::ops::Range;
 use std::sync::OnceLock;
 
 use quarry_core::primitives::PubkeyHash;
@@ -90,6 +91,17 @@ impl Account {
         &self,
         branch: Branch,
     ) -> Option<impl Fn(u32) -> Option<PubkeyHash> + use<>> {
+        let parent = self.branch(branch)?.clone();
+        Some(move |index| parent.pubkey_hash(index))
+    }
+
+    /// Derives the public key hashes at those of `indexes` that are not hardened.
+    pub(crate) fn hashes_in(&self, branch: Branch, indexes: Range<u32>) -> Option<Vec<PubkeyHash>> {
+        let indexes = indexes.start..indexes.end.min(INDEX_END);
+        self.branch(branch)?.pubkey_hashes(indexes)
+    }
+
+    fn branch(&self, branch: Branch) -> Option<&BranchPublic> {
         let branches = self.branches.get_or_init(|| {
             let public = self.public()?;
             Some([
@@ -97,8 +109,7 @@ impl Account {
                 public.branch(Branch::Change)?,
             ])
         });
-        let parent = branches.as_ref()?[branch.number() as usize].clone();
-        Some(move |index| parent.pubkey_hash(index))
+        Some(&branches.as_ref()?[branch.number() as usize])
     }
 
     /// Reveals the next address of a branch.

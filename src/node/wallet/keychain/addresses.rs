@@ -11,7 +11,7 @@ use quarry_core::keys::SecretKey;
 use quarry_core::primitives::{PubkeyHash, unix_now};
 
 use super::account::{Account, AddressRecord, gap_limit};
-use super::hd::{self, Branch, GAP_LIMIT, INDEX_END};
+use super::hd::{self, Branch, GAP_LIMIT, INDEX_END, LOOKAHEAD};
 use super::lock::Unlocked;
 use crate::wallet::descriptor::{DerivedKey, Descriptor, KeyOrigin};
 use crate::wallet::error::WalletError;
@@ -84,37 +84,36 @@ impl Wallet {
     /// addresses already belong to the wallet.
     #[must_use]
     pub fn lookahead(&self, coin_type: u32) -> Vec<PubkeyHash> {
-        self.lookahead_from(coin_type, [0, 0])
+        self.unrevealed(coin_type, GAP_LIMIT, None)
     }
 
-    /// Returns the addresses that have entered the lookahead since `before`. Each takes about 50 µs
-    /// to derive.
+    /// Returns the addresses that have entered the [`lookahead`](Self::lookahead) since `before`.
     #[must_use]
     pub fn lookahead_since(&self, coin_type: u32, before: &AddressRanges) -> Vec<PubkeyHash> {
-        let ends = [before.external, before.change].map(|next| next.saturating_add(GAP_LIMIT));
-        self.lookahead_from(coin_type, ends)
+        self.unrevealed(coin_type, GAP_LIMIT, Some(before))
     }
 
-    /// Returns the lookahead addresses at or above the index given for each branch.
-    fn lookahead_from(&self, coin_type: u32, lowest: [u32; 2]) -> Vec<PubkeyHash> {
+    /// Returns the next `count` unrevealed addresses of each branch, except those that were among
+    /// the next `count` at the time `before`.
+    pub(crate) fn unrevealed(
+        &self,
+        coin_type: u32,
+        count: u32,
+        before: Option<&AddressRanges>,
+    ) -> Vec<PubkeyHash> {
         let Some(account) = self.file.account(coin_type) else {
             return Vec::new();
         };
-        let mut lookahead = Vec::new();
-        for (branch, lowest) in Branch::ALL.into_iter().zip(lowest) {
+        let ends = before.map(|it| [it.external, it.change].map(|it| it.saturating_add(count)));
+        let branches = Branch::ALL.into_iter().zip(ends.unwrap_or_default());
+        let hashes = branches.filter_map(|(branch, end)| {
             let next = account.next(branch);
-            let (first, end) = (
-                next.max(lowest),
-                next.saturating_add(GAP_LIMIT).min(hd::INDEX_END),
-            );
-            if let Some(hash) = account.hashes(branch) {
-                lookahead.extend((first..end).map_while(hash));
-            }
-        }
-        lookahead
+            account.hashes_in(branch, next.max(end)..next.saturating_add(count))
+        });
+        hashes.flatten().collect()
     }
 
-    /// Reveals the addresses in `paid` that are in the [`lookahead`](Self::lookahead) or in an
+    /// Reveals the addresses in `paid` that are among the next 1,000 of a branch or in an
     /// imported range, and all addresses before them. Imported ranges are extended to stay
     /// [`GAP_LIMIT`] ahead. Returns whether the wallet gained addresses.
     ///
@@ -130,8 +129,9 @@ impl Wallet {
             })
             .filter(|(import, index)| self.is_unrevealed_import(*import, *index))
             .collect();
-        let lookahead = self.lookahead(coin_type);
-        let in_lookahead = paid.iter().any(|hash| lookahead.contains(hash));
+        let paid: BTreeSet<&PubkeyHash> = paid.iter().collect();
+        let in_lookahead = paid.iter().any(|hash| !self.watches(coin_type, hash))
+            && !(self.undiscovered(coin_type, |hash| paid.contains(hash))?).is_empty();
         if imports.is_empty() && !in_lookahead {
             return Ok(false);
         }
@@ -154,7 +154,7 @@ impl Wallet {
     /// of addresses added.
     ///
     /// Each branch is revealed up to the last address for which `is_used` returns `true`. The scan
-    /// stops after [`GAP_LIMIT`] consecutive unused addresses; a long change branch has a larger
+    /// stops after 1,000 consecutive unused addresses; a long change branch has a larger
     /// limit, which covers all that a lost journal can have held. To find an address beyond a gap,
     /// reveal addresses up to it.
     ///
@@ -415,8 +415,7 @@ fn account<'a>(
         .ok_or(WalletError::Derivation { coin_type })
 }
 
-/// Reveals each branch up to its last used address within the [`gap_limit`]. Returns the number of
-/// addresses added.
+/// Reveals each branch up to its last used address. Returns the number of addresses added.
 fn reveal_used(
     account: &mut Account,
     is_used: &mut impl FnMut(&PubkeyHash) -> bool,
@@ -438,21 +437,17 @@ fn used_beyond(
     branch: Branch,
     is_used: &mut impl FnMut(&PubkeyHash) -> bool,
 ) -> Result<u32, WalletError> {
-    let failed = WalletError::Derivation {
-        coin_type: account.coin_type,
-    };
-    let Some(hash) = account.hashes(branch) else {
-        return Err(failed);
-    };
+    let coin_type = account.coin_type;
     let mut end = account.next(branch);
     let mut index = end;
-    while index < hd::INDEX_END && index - end < gap_limit(branch, end) {
-        let Some(hash) = hash(index) else {
-            return Err(failed);
-        };
-        index += 1;
-        if is_used(&hash) {
-            end = index;
+    let limit = |end: u32| (end + LOOKAHEAD.max(gap_limit(branch, end))).min(INDEX_END);
+    while index < limit(end) {
+        let hashes = account.hashes_in(branch, index..limit(end));
+        for hash in hashes.ok_or(WalletError::Derivation { coin_type })? {
+            index += 1;
+            if is_used(&hash) {
+                end = index;
+            }
         }
     }
     Ok(end)

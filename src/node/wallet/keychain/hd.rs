@@ -5,8 +5,10 @@
 //! private key together reveal the account's private key (BIP32, "Implications"), so each is
 //! exported only on explicit request.
 
+use std::ops::Range;
+
 use bip32::{ChildNumber, Prefix, PublicKey as _, XPrv, XPub};
-use quarry_core::keys::{PublicKey, SecretKey};
+use quarry_core::keys::{PublicKey, SecretKey, tweaked_key_hashes};
 use quarry_core::primitives::PubkeyHash;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -24,6 +26,10 @@ pub(crate) const INDEX_END: u32 = ChildNumber::HARDENED_FLAG;
 /// The number of consecutive unused addresses that ends address discovery (BIP44, "address gap
 /// limit").
 pub const GAP_LIMIT: u32 = 20;
+/// The number of unrevealed addresses of each branch that a wallet searches and watches (Bitcoin
+/// Core, `DEFAULT_KEYPOOL_SIZE`). [`GAP_LIMIT`] is too few: a reorg can erase the use of any number of
+/// addresses in a row. Each load of a wallet derives these addresses and looks them up.
+pub(crate) const LOOKAHEAD: u32 = 1_000;
 
 /// The BIP44 change level: receiving or change addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -172,6 +178,16 @@ impl BranchPublic {
         let child = PublicKey::from_point(*parent).add_tweak(tweak)?;
         Some(child.pubkey_hash())
     }
+
+    /// Like [`Self::pubkey_hash`] for each of `indexes`, in a fraction of the time.
+    pub(crate) fn pubkey_hashes(&self, indexes: Range<u32>) -> Option<Vec<PubkeyHash>> {
+        let (parent, chain_code) = (self.0.public_key(), &self.0.attrs().chain_code);
+        let tweak = |index| {
+            let number = ChildNumber::new(index, false).ok()?;
+            Some(parent.derive_tweak(chain_code, number).ok()?.0)
+        };
+        tweaked_key_hashes(parent, &indexes.map(tweak).collect::<Option<Vec<_>>>()?)
+    }
 }
 
 #[cfg(test)]
@@ -186,6 +202,16 @@ mod tests {
 
     fn seed_of(phrase: &str) -> Zeroizing<[u8; 64]> {
         Entropy::from_phrase(phrase).expect("phrase").seed()
+    }
+
+    #[test]
+    fn batch_derivation_agrees_with_single_addresses() {
+        let account = AccountKey::derive(&seed_of(ABANDON), 1).expect("an account");
+        let branch = account.public().branch(Branch::Change).expect("a branch");
+        for indexes in [0..0, 7..9, 0..LOOKAHEAD, INDEX_END - 9..INDEX_END + 1] {
+            let single = indexes.clone().map(|index| branch.pubkey_hash(index));
+            assert_eq!(branch.pubkey_hashes(indexes), single.collect());
+        }
     }
 
     /// The addresses of the first BIP39 test vector with an empty BIP39 passphrase, as shown by Ian

@@ -16,7 +16,8 @@ use quarry_core::primitives::{
 };
 
 use super::coin_selection::{
-    FeeRate, INPUT_BYTES, MAX_TX_BYTES, Selection, Target, WalletCoin, select_with, tx_bytes,
+    DUST_LIMIT, FeeRate, INPUT_BYTES, MAX_TX_BYTES, Selection, Target, WalletCoin,
+    select_with_dust_limit, tx_bytes,
 };
 use crate::wallet::error::{PaymentError, WalletError};
 
@@ -103,6 +104,8 @@ pub struct FeeTerms {
     pub ancestor_fee: Amount,
     /// The highest acceptable fee, unless the payment sets `allow_absurd_fee`.
     pub max_fee: Amount,
+    /// The least change in satoshis. A smaller remainder is added to the fee.
+    pub(crate) dust_limit: u64,
 }
 
 impl Default for FeeTerms {
@@ -110,6 +113,7 @@ impl Default for FeeTerms {
         Self {
             ancestor_fee: Amount::ZERO,
             max_fee: Amount::from_units(ABSURD_FEE).expect("0.1 coin is a valid amount"),
+            dust_limit: DUST_LIMIT,
         }
     }
 }
@@ -117,7 +121,7 @@ impl Default for FeeTerms {
 /// Returns the lock time that keeps a transaction out of blocks that compete with the tip, so that
 /// its fee gives miners no reason to reorg (Bitcoin Core, `DiscourageFeeSniping`). Core backdates
 /// one in ten at random, which would make the outcome of a reorg test random.
-pub fn anti_fee_sniping_lock_time(tip_height: u32, tip_time: u32, now: u64) -> u32 {
+pub(crate) fn anti_fee_sniping_lock_time(tip_height: u32, tip_time: u32, now: u64) -> u32 {
     let age = Duration::from_secs(now.saturating_sub(u64::from(tip_time)));
     if age > MAX_LOCK_TIME_TIP_AGE {
         0
@@ -231,9 +235,9 @@ pub(crate) fn prepare_with(
     terms: FeeTerms,
 ) -> Result<PreparedTransaction, PaymentError> {
     let target = check_recipients(payment)?;
-    let mut selection = with_extra_fee(payment, &target, terms.ancestor_fee)?;
+    let mut selection = with_extra_fee(payment, &target, terms)?;
     if selection.fee < payment.least_fee {
-        selection = with_min_fee(payment, &target, &selection)?;
+        selection = with_min_fee(payment, &target, &selection, terms)?;
     }
     if selection.fee > terms.max_fee && !payment.allow_absurd_fee {
         let (fee, amount) = (selection.fee, target.amount);
@@ -273,18 +277,20 @@ pub(crate) fn prepare_with(
     })
 }
 
-/// Selects coins for `target` and for a fee that exceeds its rate by `extra`.
+/// Selects coins for `target` and for a fee that exceeds its rate by the ancestors' fee.
 fn with_extra_fee(
     payment: &Payment,
     target: &Target,
-    extra: Amount,
+    terms: FeeTerms,
 ) -> Result<Selection, PaymentError> {
+    let extra = terms.ancestor_fee;
     let raised = |amount: Amount| amount.checked_add(extra).ok_or(PaymentError::SumOverflow);
     let mut target = *target;
     if !target.recipients_pay {
         target.amount = raised(target.amount)?;
     }
-    let mut selection = select_with(&payment.fixed, &payment.from, &target)?;
+    let mut selection =
+        select_with_dust_limit(&payment.fixed, &payment.from, &target, terms.dust_limit)?;
     selection.fee = raised(selection.fee)?;
     Ok(selection)
 }
@@ -294,6 +300,7 @@ fn with_min_fee(
     payment: &Payment,
     target: &Target,
     selection: &Selection,
+    terms: FeeTerms,
 ) -> Result<Selection, PaymentError> {
     let outputs = target.outputs + u64::from(selection.change.is_some());
     let inputs = u64::try_from(selection.coins.len()).unwrap_or(u64::MAX);
@@ -303,7 +310,7 @@ fn with_min_fee(
         fee_rate: FeeRate::per_kilobyte(u64::try_from(rate).unwrap_or(u64::MAX)),
         ..*target
     };
-    select_with(&payment.fixed, &payment.from, &target)
+    select_with_dust_limit(&payment.fixed, &payment.from, &target, terms.dust_limit)
 }
 
 fn pays(hash: PubkeyHash, amount: Amount) -> TxOut {

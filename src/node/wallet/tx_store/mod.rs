@@ -13,6 +13,7 @@
 
 mod checkpoint;
 mod confirmed;
+mod funds;
 mod queries;
 mod records;
 mod status;
@@ -32,6 +33,7 @@ pub use queries::{ListedCoin, WalletBalances};
 pub(crate) use records::{BlockConflict, TxRecord};
 pub use transaction::{Payee, TxStatus, WalletTx};
 use transaction::{credits, inputs};
+pub(crate) use unconfirmed::MissingAncestor;
 use unconfirmed::{Entry, Unconfirmed};
 
 /// A view of the wallet's transactions, UTXOs and balances at one chain tip.
@@ -212,6 +214,7 @@ impl TxStore {
         // the block has returned.
         for txid in invalid {
             self.remove_mempool_tx(&txid);
+            self.mark_abandoned(&txid);
         }
     }
 
@@ -300,12 +303,18 @@ impl TxStore {
     pub fn abandon(&mut self, txid: &Txid) -> Vec<Txid> {
         let abandoned = self.abandon_set(txid);
         for txid in &abandoned {
-            if let Some(mut entry) = self.take(txid) {
-                self.set_abandoned(&mut entry, true);
-                self.insert(entry);
-            }
+            self.mark_abandoned(txid);
         }
         abandoned
+    }
+
+    /// Keeps a transaction that is neither confirmed nor in the mempool, and its descendants, from
+    /// being rebroadcast, even if a reorg makes it valid again.
+    pub(crate) fn mark_abandoned(&mut self, txid: &Txid) {
+        if let Some(mut entry) = self.take(txid) {
+            self.set_abandoned(&mut entry, true);
+            self.insert(entry);
+        }
     }
 
     fn set_abandoned(&mut self, entry: &mut Entry, abandoned: bool) {

@@ -38,7 +38,7 @@ pub struct ListedCoin {
 }
 
 /// Saturation is unreachable: consensus rejects blocks that would exceed the maximum supply.
-fn amount(units: u64) -> Amount {
+pub(super) fn amount(units: u64) -> Amount {
     Amount::from_units(units).unwrap_or(Amount::MAX)
 }
 
@@ -85,7 +85,7 @@ impl TxStore {
     }
 
     /// Returns the lowest height that has fewer than `confirmations` confirmations.
-    const fn height_below(&self, confirmations: u32) -> u32 {
+    pub(super) const fn height_below(&self, confirmations: u32) -> u32 {
         self.tip.1.saturating_add(2).saturating_sub(confirmations)
     }
 
@@ -150,6 +150,27 @@ impl TxStore {
         order: Order,
     ) -> impl Iterator<Item = ListedCoin> {
         self.listed_all(self.confirmed.coins_by_value(address, start, order))
+    }
+
+    /// Returns the confirmed unspent outputs that have a value, lowest [origin](Self::origin) first.
+    pub(crate) fn unspent_by_origin(&self) -> impl Iterator<Item = ListedCoin> {
+        self.listed_all(self.confirmed.coins_by_origin())
+    }
+
+    /// Returns a coin's *origin*: the height of the highest block whose loss could erase it. A reward
+    /// or a receipt depends on its own block. The wallet's own transactions can confirm again after
+    /// a reorg, so their outputs have the highest origin of their inputs.
+    pub(crate) fn origin(&self, point: OutPoint, coin: Coin) -> u32 {
+        let (mut open, mut visited, mut highest) = (vec![(point, coin)], HashSet::new(), 0);
+        while let Some((point, coin)) = open.pop() {
+            match self.unconfirmed.get(&point.txid).map(|entry| &entry.view) {
+                None => highest = highest.max(self.confirmed.origin(&point, &coin)),
+                Some(tx) if tx.fee.is_none() => return self.tip.1.saturating_add(1),
+                Some(tx) if visited.insert(tx.txid) => open.extend(&tx.debits),
+                Some(_) => {}
+            }
+        }
+        highest
     }
 
     /// Returns the number of confirmed transactions of an address and its confirmed coins, or
@@ -370,6 +391,13 @@ impl TxStore {
     /// Returns the transactions that are not confirmed, in the order first seen.
     pub(crate) fn unconfirmed_txids(&self) -> Vec<Txid> {
         self.unconfirmed.iter().map(|it| it.view.txid).collect()
+    }
+
+    /// Returns the outgoing transactions that are neither confirmed nor in the mempool.
+    pub(crate) fn absent_outgoing(&self) -> impl Iterator<Item = &WalletTx> {
+        let inactive = self.unconfirmed.inactive_outgoing();
+        let all = inactive.chain(self.unconfirmed.dead_outgoing());
+        all.map(|entry| &entry.view)
     }
 
     /// Describes a transaction of a disconnected block that pays the wallet. One that the store has

@@ -6,7 +6,7 @@ use quarry_core::primitives::{OutPoint, Transaction, Txid};
 
 use super::TxStore;
 use super::transaction::{TxStatus, WalletTx, inputs};
-use super::unconfirmed::Entry;
+use super::unconfirmed::{Entry, MissingAncestor};
 
 const MEMPOOL_CONFLICT: TxStatus = TxStatus::Conflicted { with: None };
 
@@ -38,13 +38,30 @@ impl TxStore {
         }
     }
 
-    /// Returns whether a transaction descends from an abandoned transaction or an orphaned
-    /// coinbase. It stays abandoned if that ancestor returns, as in Bitcoin Core: the user may have
-    /// paid again with other coins, so a rebroadcast would pay twice.
+    /// Returns whether a transaction descends from an abandoned transaction. It stays abandoned if
+    /// that ancestor returns, as in Bitcoin Core: the user may have paid again with other coins, so a
+    /// rebroadcast would pay twice.
     fn inherits_abandonment(&self, entry: &Entry) -> bool {
         let mut parents = self.unconfirmed.parents(entry);
-        !self.mempool.contains_key(&entry.view.txid)
-            && parents.any(|parent| parent.abandoned || parent.view.is_coinbase)
+        !self.mempool.contains_key(&entry.view.txid) && parents.any(|parent| parent.abandoned)
+    }
+
+    /// Returns the latest missing reward among a transaction's ancestors, or else the latest missing
+    /// receipt. Unlike abandonment, this ends when the ancestor confirms.
+    fn derive_missing(&self, entry: &Entry) -> Option<MissingAncestor> {
+        let of_parent = |Entry { view, missing, .. }: &Entry| {
+            let is_missing = !view.is_outgoing() && view.place != TxStatus::Mempool;
+            let (is_reward, seen) = (view.is_coinbase, view.seen);
+            (*missing).max(is_missing.then_some(MissingAncestor { is_reward, seen }))
+        };
+        let latest = self.unconfirmed.parents(entry).filter_map(of_parent).max();
+        latest.filter(|_| !self.mempool.contains_key(&entry.view.txid))
+    }
+
+    /// Returns a transaction's missing ancestor, and whether the transaction is abandoned for good.
+    pub(crate) fn missing_ancestor(&self, txid: &Txid) -> Option<(MissingAncestor, bool)> {
+        let entry = self.unconfirmed.get(txid)?;
+        Some((entry.missing?, entry.abandoned))
     }
 
     /// Derives the status and debits of each of `txids` again, and then those of the children of
@@ -59,16 +76,23 @@ impl TxStore {
                 continue;
             };
             let abandoned = entry.abandoned || self.inherits_abandonment(entry);
-            let (place, debits) = (self.derive_status(entry, abandoned), self.debits(&entry.tx));
-            let old = &entry.view;
-            if (place, abandoned, &*debits) == (old.place, entry.abandoned, &*old.debits) {
+            let missing = self.derive_missing(entry);
+            let lacks_reward = missing.is_some_and(|it| it.is_reward);
+            let place = self.derive_status(entry, abandoned || lacks_reward);
+            let (old, debits) = (&entry.view, self.debits(&entry.tx));
+            let before = (old.place, entry.abandoned, entry.missing, &*old.debits);
+            if (place, abandoned, missing, &*debits) == before {
                 continue;
             }
             let mut view = WalletTx::new(&entry.tx, txid, place, old.credits.to_vec(), debits);
             view.copy_metadata(&entry.tx, old);
             if let Some(mut entry) = self.take(&txid) {
                 self.set_abandoned(&mut entry, abandoned);
-                self.put(Entry { view, ..entry });
+                self.put(Entry {
+                    view,
+                    missing,
+                    ..entry
+                });
             }
             queue.extend(
                 self.unconfirmed

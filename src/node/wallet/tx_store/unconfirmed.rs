@@ -21,6 +21,17 @@ pub(super) struct Entry {
     pub(super) abandoned: bool,
     /// The active chain's double spends of its non-wallet inputs.
     pub(super) conflicts: Vec<BlockConflict>,
+    /// Derived, like the status.
+    pub(super) missing: Option<MissingAncestor>,
+}
+
+/// A reward or a receipt that a transaction descends from, and that is neither confirmed nor in the
+/// mempool. A reorg may have removed it, or the node may not have downloaded its block yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct MissingAncestor {
+    pub(crate) is_reward: bool,
+    /// Unix time when the wallet first saw it.
+    pub(crate) seen: u64,
 }
 
 /// Sorts transactions in the order first seen.
@@ -42,6 +53,8 @@ pub(super) struct Unconfirmed {
     all: BTreeMap<Order, Txid>,
     in_mempool: BTreeMap<Order, Txid>,
     inactive_outgoing: BTreeMap<Order, Txid>,
+    /// The outgoing transactions that are abandoned or conflicted.
+    dead_outgoing: BTreeMap<Order, Txid>,
     /// Every input, with the transaction that spends it.
     spends: BTreeSet<(OutPoint, Txid)>,
     /// The spender of each [`BlockConflict`], with the transaction that it conflicts with.
@@ -62,6 +75,7 @@ impl Unconfirmed {
             sequence: self.next_sequence(),
             abandoned: false,
             conflicts: Vec::new(),
+            missing: None,
         }
     }
 
@@ -73,6 +87,8 @@ impl Unconfirmed {
             self.in_mempool.insert(order, txid);
         } else if entry.view.place == TxStatus::Sent && entry.view.is_outgoing() {
             self.inactive_outgoing.insert(order, txid);
+        } else if entry.view.is_outgoing() {
+            self.dead_outgoing.insert(order, txid);
         }
         self.spends
             .extend(inputs(&entry.tx).map(|point| (point, txid)));
@@ -87,6 +103,7 @@ impl Unconfirmed {
         self.all.remove(&entry.order());
         self.in_mempool.remove(&entry.order());
         self.inactive_outgoing.remove(&entry.order());
+        self.dead_outgoing.remove(&entry.order());
         for point in inputs(&entry.tx) {
             self.spends.remove(&(point, *txid));
         }
@@ -104,7 +121,7 @@ impl Unconfirmed {
         self.entries.len()
     }
 
-    /// Iterates oldest first, as do the next two methods.
+    /// Iterates oldest first, as do the next three methods.
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Entry> {
         self.all.values().map(|txid| &self.entries[txid])
     }
@@ -115,6 +132,10 @@ impl Unconfirmed {
 
     pub(super) fn inactive_outgoing(&self) -> impl Iterator<Item = &Entry> {
         self.inactive_outgoing.values().map(|id| &self.entries[id])
+    }
+
+    pub(super) fn dead_outgoing(&self) -> impl Iterator<Item = &Entry> {
+        self.dead_outgoing.values().map(|id| &self.entries[id])
     }
 
     /// Returns the transactions, in any status, that spend `point`.

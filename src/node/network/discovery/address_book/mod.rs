@@ -465,6 +465,12 @@ impl AddressBook {
 #[serde(transparent)]
 pub(crate) struct FilePeers(BTreeMap<String, Entry>);
 
+impl FilePeers {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
 /// Selects up to `max` entries round-robin over netgroups, in an order determined by `salt`. If all
 /// addresses are private, there is one group and this is a plain random sample.
 fn spread<'a>(

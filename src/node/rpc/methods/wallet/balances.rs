@@ -3,11 +3,12 @@
 use quarry_core::primitives::{Amount, OutPoint};
 use serde_json::json;
 
+use super::addresses::address_of;
 use super::descriptors::outpoints;
 use super::options::{AVOID_REUSE, INCLUDE_WATCHONLY, check_avoid_reuse};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::amount;
-use crate::rpc::results::{BlockId, DecimalAmount, GetBalances, WalletBalances};
+use crate::rpc::results::{BlockId, DecimalAmount, GetBalances, GetWalletBalance, WalletBalances};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 pub(crate) const MIN_CONFIRMATIONS: Param = optional(
@@ -42,6 +43,23 @@ pub(crate) const GETBALANCES: Method = Method {
         \"nonmempool\": n}, \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} \
         (object)",
     run: getbalances,
+};
+
+pub(crate) const GETWALLETBALANCE: Method = Method {
+    name: "getwalletbalance",
+    params: &[optional(
+        "address",
+        Kind::Text,
+        "Only count the coins of this wallet address",
+    )],
+    description: "Quarry: returns the confirmed `balance` of the wallet, which need not be loaded. \
+        It consists of `spendable`, `immature`, `being_spent` in the mempool, `reserved` by the \
+        inactive transactions `reserved_by`, and `locked`. `pending` is in unspent outputs of mempool \
+        transactions. A payment can spend `available`, which includes unconfirmed change.",
+    result: "{\"balance\": n, \"spendable\": n, \"immature\": n, \"being_spent\": n, \
+        \"reserved\": n, \"locked\": n, \"pending\": n, \"available\": n, \
+        \"reserved_by\": [\"txid\", ...]} (object)",
+    run: getwalletbalance,
 };
 
 pub(crate) const LOCKUNSPENT: Method = Method {
@@ -111,6 +129,25 @@ fn getbalances(call: &Call<'_>) -> RpcResult {
                 nonmempool: Some(DecimalAmount(Amount::ZERO)),
             },
             lastprocessedblock: BlockId { hash, height },
+        }))
+    })
+}
+
+fn getwalletbalance(call: &Call<'_>) -> RpcResult {
+    let address = call.args.text("address").map(|it| address_of(call, it));
+    let address = address.transpose()?;
+    call.read_wallet(|open| {
+        let funds = open.tx_store.funds(address, open.locked_coins);
+        Ok(json!(GetWalletBalance {
+            balance: DecimalAmount(funds.confirmed),
+            spendable: DecimalAmount(funds.spendable),
+            immature: DecimalAmount(funds.immature),
+            being_spent: DecimalAmount(funds.being_spent),
+            reserved: DecimalAmount(funds.reserved),
+            locked: DecimalAmount(funds.locked),
+            pending: DecimalAmount(funds.pending),
+            available: DecimalAmount(funds.available),
+            reserved_by: funds.reserved_by.into_iter().collect(),
         }))
     })
 }

@@ -9,6 +9,7 @@ mod fees;
 mod history;
 mod keys;
 mod options;
+mod payments;
 mod psbt;
 mod raw;
 mod received;
@@ -37,9 +38,11 @@ pub(crate) static METHODS: &[Method] = &[
     descriptors::GETHDKEYS,
     addresses::GETNEWADDRESS,
     addresses::GETRAWCHANGEADDRESS,
+    payments::GETPAYMENT,
     received::GETRECEIVEDBYADDRESS,
     received::GETRECEIVEDBYLABEL,
     history::GETTRANSACTION,
+    balances::GETWALLETBALANCE,
     admin::GETWALLETINFO,
     keys::IMPORTADDRESS,
     descriptors::IMPORTDESCRIPTORS,
@@ -51,6 +54,7 @@ pub(crate) static METHODS: &[Method] = &[
     descriptors::LISTDESCRIPTORS,
     addresses::LISTLABELS,
     balances::LISTLOCKUNSPENT,
+    payments::LISTPAYMENTS,
     received::LISTRECEIVEDBYADDRESS,
     received::LISTRECEIVEDBYLABEL,
     history::LISTSINCEBLOCK,
@@ -60,6 +64,7 @@ pub(crate) static METHODS: &[Method] = &[
     admin::LISTWALLETS,
     admin::LOADWALLET,
     balances::LOCKUNSPENT,
+    send::MERGEOUTPUTS,
     bump::PSBTBUMPFEE,
     rescan::RESCANBLOCKCHAIN,
     admin::RESTOREWALLET,

@@ -1,4 +1,4 @@
-//! `sendtoaddress`, `sendmany` and `sendfrom`.
+//! `sendtoaddress`, `sendmany`, `sendfrom` and `mergeoutputs`.
 
 use quarry_core::primitives::{Amount, PubkeyHash};
 use serde_json::{Map, Value, json};
@@ -10,11 +10,13 @@ use super::options::{AVOID_REUSE, check_avoid_reuse, fee_payers, within};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::raw_transaction::{REPLACEABLE, output_amount};
 use crate::rpc::methods::util::ESTIMATE_MODE;
-use crate::rpc::results::{DecimalAmount, SendFrom};
+use crate::rpc::results::{DecimalAmount, MergeOutputs, SendFrom};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{PaymentError, SignedTransaction};
+use crate::wallet::PaymentError;
+use crate::wallet::spend::coin_selection::INPUT_BYTES;
+use crate::wallet_service::fate::{self, SHALLOW_DEPTH};
 use crate::wallet_service::spend::{SpendRequest, TxMetadata};
-use crate::wallet_service::{Error, spend};
+use crate::wallet_service::{Error, coins_to_merge, origin, spend};
 
 /// The value of `sendfrom`'s `from` that stands for the whole wallet.
 const ANY_ADDRESS: &str = "*";
@@ -44,9 +46,26 @@ pub(crate) const SENDFROM: Method = Method {
         required("amount", Kind::Amount, "The amount in coins"),
         FEE_RATE,
     ],
-    description: "Quarry: sends an amount using only the coins of one wallet address. Unlike sendtoaddress, it returns -6 only if the funds are insufficient.",
-    result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n} (object)",
+    description: "Quarry: sends an amount using only the coins of one wallet address. Unlike sendtoaddress, it returns -6 only if the funds are insufficient. `earlier` lists equal payments that are neither confirmed nor in the mempool, but could still confirm. `shallow_origin` is the height of a block with fewer than 6 confirmations whose loss would erase this payment.",
+    result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n, \"earlier\": [\"txid\", ...], \"shallow_origin\"?: n} (object)",
     run: sendfrom,
+};
+
+pub(crate) const MERGEOUTPUTS: Method = Method {
+    name: "mergeoutputs",
+    params: &[
+        required(
+            "from",
+            Kind::Text,
+            "The address whose outputs are merged, or \"*\" for the whole wallet",
+        ),
+        required("to", Kind::Text, "The address of the merged output"),
+        required("up_to", Kind::Amount, "The maximum value of each output"),
+        FEE_RATE,
+    ],
+    description: "Quarry: merges up to 600 confirmed outputs of a similar depth in one transaction. `txid` is null if there is nothing to merge, and `complete` is false if another call would merge more.",
+    result: "{\"txid\": \"hex\"|null, \"inputs\": n, \"fee\": n, \"complete\": true|false} (object)",
+    run: mergeoutputs,
 };
 
 pub(crate) const SENDTOADDRESS: Method = Method {
@@ -110,13 +129,18 @@ pub(crate) const SENDMANY: Method = Method {
     run: sendmany,
 };
 
-fn sendfrom(call: &Call<'_>) -> RpcResult {
+/// Parses the arguments `from` and `to`.
+fn from_and_to(call: &Call<'_>) -> Result<(Option<PubkeyHash>, PubkeyHash), RpcError> {
     let version = call.context.spec().address_version;
     let from = match call.args.required_text("from")? {
         ANY_ADDRESS => None,
         _ => Some(call.args.required_address("from", version)?),
     };
-    let to = call.args.required_address("to", version)?;
+    Ok((from, call.args.required_address("to", version)?))
+}
+
+fn sendfrom(call: &Call<'_>) -> RpcResult {
+    let (from, to) = from_and_to(call)?;
     let paid = call.args.positive_amount("amount")?;
     let (rate, _) = fees::requested_rate(call, None)?;
     let context = call.wallet_context();
@@ -136,8 +160,51 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
             Error::Payment(PaymentError::NotEnoughFunds { .. }) => error.into(),
             other => RpcError::of_spend(other, code::WALLET_ERROR),
         })?;
+        let (store, coins) = (&*open.tx_store, prepared.coins.iter());
+        let highest = coins
+            .filter_map(|it| origin(&context, store, it.outpoint, it.coin))
+            .max();
+        let shallow_origin = highest.filter(|it| store.confirmations_at(*it) < SHALLOW_DEPTH);
+        let earlier = fate::repeated_by(&context, open, &prepared.tx);
         let signed = spend::send(&context, open, prepared, TxMetadata::default())?;
-        Ok(describe(&signed))
+        Ok(json!(SendFrom {
+            txid: signed.txid,
+            fee: DecimalAmount(signed.fee),
+            change: DecimalAmount(signed.change.unwrap_or(Amount::ZERO)),
+            earlier: Some(earlier.into_iter().map(|(txid, _)| txid).collect()),
+            shallow_origin,
+        }))
+    })
+}
+
+fn mergeoutputs(call: &Call<'_>) -> RpcResult {
+    let (from, to) = from_and_to(call)?;
+    let up_to = call.args.positive_amount("up_to")?;
+    let (rate, _) = fees::requested_rate(call, None)?;
+    let (context, input_fee) = (call.wallet_context(), rate.fee(INPUT_BYTES)?);
+    call.wallet()?.with_synced(|open| {
+        let coins = coins_to_merge(&context, open, from, input_fee, up_to);
+        let (inputs, mut signed) = (coins.len(), None);
+        if inputs > 0 {
+            spend::check_unlocked(open)?;
+            let request = SpendRequest {
+                max_fee: call.context.wallet.max_tx_fee(),
+                ..SpendRequest::sweep(&context, coins, &[(to, None)], rate)?
+            };
+            let prepared = spend::prepare(&context, open, request)?;
+            signed = Some(spend::send(
+                &context,
+                open,
+                prepared,
+                TxMetadata::default(),
+            )?);
+        }
+        Ok(json!(MergeOutputs {
+            txid: signed.as_ref().map(|it| it.txid),
+            inputs,
+            fee: DecimalAmount(signed.map_or(Amount::ZERO, |it| it.fee)),
+            complete: coins_to_merge(&context, open, from, input_fee, up_to).is_empty(),
+        }))
     })
 }
 
@@ -164,9 +231,12 @@ fn pay(call: &Call<'_>, request: SpendRequest, reason: FeeReason) -> RpcResult {
     if !call.args.boolean(VERBOSE.name).unwrap_or(false) {
         return Ok(json!(signed.txid));
     }
-    let mut fields = describe(&signed);
-    fields["fee_reason"] = json!(reason.name());
-    Ok(fields)
+    Ok(json!({
+        "txid": signed.txid,
+        "fee": DecimalAmount(signed.fee),
+        "change": DecimalAmount(signed.change.unwrap_or(Amount::ZERO)),
+        "fee_reason": reason.name(),
+    }))
 }
 
 fn sendtoaddress(call: &Call<'_>) -> RpcResult {
@@ -240,12 +310,4 @@ pub(crate) fn recipients(
     }
     unique(call, found.iter().map(|(hash, _)| *hash))?;
     Ok(found)
-}
-
-fn describe(signed: &SignedTransaction) -> Value {
-    json!(SendFrom {
-        txid: signed.txid,
-        fee: DecimalAmount(signed.fee),
-        change: DecimalAmount(signed.change.unwrap_or(Amount::ZERO)),
-    })
 }

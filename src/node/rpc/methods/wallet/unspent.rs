@@ -14,7 +14,7 @@ use crate::mempool::Package;
 use crate::rpc::error::RpcError;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
 use crate::wallet::{Descriptor, ListedCoin, Source};
-use crate::wallet_service::{AddressDisplay, OpenWallet};
+use crate::wallet_service::{AddressDisplay, OpenWallet, WalletContext, origin};
 
 pub(crate) const LISTUNSPENT: Method = Method {
     name: "listunspent",
@@ -66,8 +66,8 @@ pub(crate) const LISTUNSPENT: Method = Method {
             .with_default("false"),
         ]]),
     ],
-    description: "Lists the wallet's unspent outputs, excluding those locked with lockunspent. An output in the mempool has the count, size and fees (in satoshis) of its transaction and that transaction's unconfirmed ancestors.",
-    result: "[{\"txid\": \"hex\", \"vout\": n, \"address\": \"str\", \"label\"?: \"str\", \"scriptPubKey\": \"hex\", \"amount\": n, \"confirmations\": n, \"ancestorcount\"?: n, \"ancestorsize\"?: n, \"ancestorfees\"?: n, \"spendable\": true, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_descs\"?: [\"str\", ...], \"safe\": true|false}, ...] (array)",
+    description: "Lists the wallet's unspent outputs, excluding those locked with lockunspent. An output in the mempool has the count, size and fees (in satoshis) of its transaction and that transaction's unconfirmed ancestors. Quarry: `origin` is the height of the highest block whose loss could erase the output; it is absent on regtest.",
+    result: "[{\"txid\": \"hex\", \"vout\": n, \"address\": \"str\", \"label\"?: \"str\", \"scriptPubKey\": \"hex\", \"amount\": n, \"confirmations\": n, \"ancestorcount\"?: n, \"ancestorsize\"?: n, \"ancestorfees\"?: n, \"spendable\": true, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_descs\"?: [\"str\", ...], \"safe\": true|false, \"origin\"?: n}, ...] (array)",
     run: listunspent,
 };
 
@@ -116,8 +116,8 @@ impl Query {
 /// The matching coins and the wallet's data for their addresses.
 #[derive(Default)]
 struct Found {
-    /// Each coin with the index of its address in `hashes`, and whether it is safe to spend.
-    coins: Vec<(ListedCoin, usize, bool)>,
+    /// Each coin with the index of its address in `hashes`, whether it is safe to spend, and its origin.
+    coins: Vec<(ListedCoin, usize, bool, Option<u32>)>,
     hashes: Vec<PubkeyHash>,
     labels: Vec<Option<String>>,
     sources: Vec<Option<(Source, u32)>>,
@@ -126,7 +126,7 @@ struct Found {
 }
 
 impl Found {
-    fn collect(query: &Query, open: &OpenWallet<'_>) -> Self {
+    fn collect(query: &Query, context: &WalletContext, open: &OpenWallet<'_>) -> Self {
         let mut found = Self {
             key_changes: open.wallet.key_changes(),
             ..Self::default()
@@ -146,7 +146,8 @@ impl Found {
             let hash = coin.coin.pubkey_hash;
             let position = positions.entry(hash);
             let position = *position.or_insert_with(|| found.take_address(open, hash));
-            found.coins.push((coin, position, is_safe));
+            let origin = origin(context, open.tx_store, coin.outpoint, coin.coin);
+            found.coins.push((coin, position, is_safe, origin));
         }
         found
     }
@@ -213,12 +214,13 @@ impl<'a> Shared<'a> {
 }
 
 /// Upper bound on a coin's JSON size, excluding the address fields.
-const COIN_BYTES: usize = 180;
+const COIN_BYTES: usize = 200;
 
 fn listunspent(call: &Call<'_>) -> RpcResult {
     let query = Query::of(call)?;
     let wallet = call.wallet()?;
-    let found = wallet.with_synced(|open| Ok(Found::collect(&query, open)))?;
+    let found =
+        wallet.with_synced(|open| Ok(Found::collect(&query, &call.wallet_context(), open)))?;
     let spec = call.context.spec();
     let shown = wallet
         .loaded
@@ -232,11 +234,11 @@ fn listunspent(call: &Call<'_>) -> RpcResult {
     let bytes = found
         .coins
         .iter()
-        .map(|(_, at, _)| shared[*at].len() + COIN_BYTES);
+        .map(|(_, at, ..)| shared[*at].len() + COIN_BYTES);
     let mut text = String::with_capacity(bytes.sum::<usize>() + 2);
     text.push('[');
     let (mempool, mut ancestors) = (&call.context.mempool, HashMap::new());
-    for (coin, at, is_safe) in &found.coins {
+    for (coin, at, is_safe, origin) in &found.coins {
         if text.len() > 1 {
             text.push(',');
         }
@@ -244,7 +246,14 @@ fn listunspent(call: &Call<'_>) -> RpcResult {
         let look_up = || mempool.entry_blocking(txid).map(|entry| entry.ancestors);
         let package =
             (coin.confirmations == 0).then(|| *ancestors.entry(txid).or_insert_with(look_up));
-        put_coin(&mut text, coin, &shared[*at], *is_safe, package.flatten());
+        put_coin(
+            &mut text,
+            coin,
+            &shared[*at],
+            *is_safe,
+            *origin,
+            package.flatten(),
+        );
     }
     text.push(']');
     call.raw_result(text)
@@ -255,6 +264,7 @@ fn put_coin(
     coin: &ListedCoin,
     shared: &str,
     safe: bool,
+    origin: Option<u32>,
     ancestors: Option<Package>,
 ) {
     let OutPoint { txid, vout } = coin.outpoint;
@@ -264,6 +274,9 @@ fn put_coin(
         text,
         r#"{{"txid":"{txid}","vout":{vout},{shared},"amount":{amount},"confirmations":{confirmations},"safe":{safe}"#
     );
+    if let Some(origin) = origin {
+        let _ = write!(text, r#","origin":{origin}"#);
+    }
     if let Some(Package {
         count, size, fee, ..
     }) = ancestors

@@ -10,25 +10,25 @@ use crate::rpc::tests::Node;
 
 use super::spending::text;
 
-const EXTERNAL: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+pub(super) const EXTERNAL: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 impl Node {
     /// Closes and opens a wallet, which then has only what it saved.
-    fn reload(&self, wallet: &str) {
+    pub(super) fn reload(&self, wallet: &str) {
         self.call("unloadwallet", json!([wallet]));
         self.call("loadwallet", json!([wallet]));
     }
 
-    fn get_transaction(&self, wallet: &str, txid: &Value) -> Value {
+    pub(super) fn get_transaction(&self, wallet: &str, txid: &Value) -> Value {
         self.wallet_call(wallet, "gettransaction", json!([txid]))
     }
 
-    fn balance_text(&self, wallet: &str) -> String {
+    pub(super) fn balance_text(&self, wallet: &str) -> String {
         text(&self.wallet_call(wallet, "getbalance", json!([])))
     }
 
     /// Signs a spend of the default wallet's `coins`, as listed by `listunspent`.
-    fn signed_spend(&self, coins: &[Value], outputs: Value, lock_time: u32) -> Value {
+    pub(super) fn signed_spend(&self, coins: &[Value], outputs: Value, lock_time: u32) -> Value {
         let inputs = coins
             .iter()
             .map(|it| json!({ "txid": it["txid"], "vout": it["vout"] }));
@@ -37,17 +37,17 @@ impl Node {
         self.wallet_call("", "signrawtransactionwithwallet", json!([raw]))["hex"].take()
     }
 
-    fn default_coins(&self) -> Vec<Value> {
+    pub(super) fn default_coins(&self) -> Vec<Value> {
         let coins = self.wallet_call("", "listunspent", json!([]));
         coins.as_array().expect("array").clone()
     }
 
-    fn mine_elsewhere(&self, count: u32) -> Value {
+    pub(super) fn mine_elsewhere(&self, count: u32) -> Value {
         self.call("generatetoaddress", json!([count, EXTERNAL]))
     }
 
     /// Creates the wallet `shop` and returns an address of it.
-    fn open_shop(&self) -> String {
+    pub(super) fn open_shop(&self) -> String {
         self.call("createwallet", json!(["shop"]));
         let address = self.wallet_call("shop", "getnewaddress", json!([]));
         address.as_str().expect("an address").to_owned()

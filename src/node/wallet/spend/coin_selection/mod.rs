@@ -12,9 +12,9 @@ use quarry_core::primitives::{Amount, Coin, OutPoint, compact_size_len};
 
 use crate::wallet::error::PaymentError;
 
-/// Minimum change amount in satoshis; a smaller remainder is added to the fee. This is Bitcoin
-/// Core's P2PKH dust limit, the cost of creating and spending an output at 3 sat/vB
-/// (`GetDustThreshold`).
+/// Minimum change amount in satoshis of this module's public functions; a smaller remainder is added
+/// to the fee. This is Bitcoin Core's P2PKH dust limit, the cost of creating and spending an output at
+/// 3 sat/vB (`GetDustThreshold`). A node's wallets use the limit of its mempool instead.
 pub const DUST_LIMIT: u64 = 546;
 /// Maximum size of a built transaction in bytes: Bitcoin Core's relay limit
 /// (`MAX_STANDARD_TX_WEIGHT` / 4).
@@ -148,6 +148,16 @@ pub fn select_with(
     coins: &[WalletCoin],
     target: &Target,
 ) -> Result<Selection, PaymentError> {
+    select_with_dust_limit(fixed, coins, target, DUST_LIMIT)
+}
+
+/// Like [`select_with`], where the least change is `dust_limit` satoshis.
+pub(super) fn select_with_dust_limit(
+    fixed: &[WalletCoin],
+    coins: &[WalletCoin],
+    target: &Target,
+    dust_limit: u64,
+) -> Result<Selection, PaymentError> {
     let mut seen: HashSet<OutPoint> = HashSet::with_capacity(coins.len());
     let all = fixed.iter().chain(coins);
     if let Some(twice) = all.clone().find(|coin| !seen.insert(coin.outpoint)) {
@@ -155,7 +165,7 @@ pub fn select_with(
     }
     let fixed_sum = sum(fixed.iter())?;
     if !fixed.is_empty() && fixed_sum >= needed(target, count(fixed))? {
-        return finish(fixed.to_vec(), fixed_sum, target);
+        return finish(fixed.to_vec(), fixed_sum, target, dust_limit);
     }
     // Sort by descending value, descending age, then outpoint. A total order makes the result
     // deterministic.
@@ -170,11 +180,12 @@ pub fn select_with(
         let total = coin.coin.value.checked_add(fixed_sum);
         total.is_some_and(|total| total >= single)
     };
-    if let Some(one) = sorted.iter().rev().find(covers) {
+    // Of equal minima, `min_by_key` returns the first, which is the oldest.
+    if let Some(one) = sorted.iter().filter(covers).min_by_key(|it| it.coin.value) {
         let total = sum(fixed.iter().chain([one]))?;
-        return finish([fixed, &[*one]].concat(), total, target);
+        return finish([fixed, &[*one]].concat(), total, target, dust_limit);
     }
-    select_largest(start, &sorted, target)
+    select_largest(start, &sorted, target, dust_limit)
 }
 
 /// Searches for a changeless selection by branch and bound.
@@ -223,6 +234,7 @@ fn select_largest(
     (fixed, fixed_sum): (&[WalletCoin], Amount),
     sorted: &[WalletCoin],
     target: &Target,
+    dust_limit: u64,
 ) -> Result<Selection, PaymentError> {
     let available = sum(fixed.iter().chain(sorted))?;
     if available < target.amount {
@@ -244,7 +256,7 @@ fn select_largest(
             .checked_add(coin.coin.value)
             .ok_or(PaymentError::SumOverflow)?;
         if total >= needed(target, count(&chosen))? {
-            return finish(chosen, total, target);
+            return finish(chosen, total, target, dust_limit);
         }
     }
     let needed = needed(target, count(&chosen).max(1))?;
@@ -256,13 +268,14 @@ fn finish(
     coins: Vec<WalletCoin>,
     total: Amount,
     target: &Target,
+    dust_limit: u64,
 ) -> Result<Selection, PaymentError> {
     let inputs = count(&coins);
     let rest = total
         .checked_sub(target.amount)
         .ok_or(PaymentError::SumOverflow)?;
     // Check for dust first: the transaction may fit the size limit only without a change output.
-    if rest.units() < DUST_LIMIT {
+    if rest.units() < dust_limit {
         return finish_without_change(coins, total, target);
     }
     let fee = target
@@ -273,7 +286,7 @@ fn finish(
     } else {
         rest.checked_sub(fee)
     };
-    match change.filter(|change| change.units() >= DUST_LIMIT) {
+    match change.filter(|change| change.units() >= dust_limit) {
         Some(change) => Ok(Selection {
             coins,
             fee,

@@ -47,6 +47,8 @@ pub(super) struct Confirmed {
     by_value: Table<b'V', 20, CoinRow>,
     /// UTXOs by address, and then as in `by_value`.
     by_address: Table<b'A', 40, CoinRow>,
+    /// UTXOs by origin, position and output index. Rewards are in that order in `by_age` instead.
+    by_origin: Table<b'G', 16, CoinRow>,
     addresses: Table<b'S', 20, AddressRow>,
     /// By position, transactions that the wallet's history lacks. A rescan can find millions.
     unsaved: Table<b'N', 8, ()>,
@@ -64,7 +66,7 @@ pub(super) struct Counters {
 }
 
 impl Confirmed {
-    pub(super) fn tables(&mut self) -> [&mut dyn AnyTable; 8] {
+    pub(super) fn tables(&mut self) -> [&mut dyn AnyTable; 9] {
         [
             &mut self.transactions,
             &mut self.locations,
@@ -72,6 +74,7 @@ impl Confirmed {
             &mut self.by_age,
             &mut self.by_value,
             &mut self.by_address,
+            &mut self.by_origin,
             &mut self.addresses,
             &mut self.unsaved,
         ]
@@ -87,7 +90,7 @@ impl Confirmed {
         for (point, _) in &tx.debits {
             self.set_spender(*point, Some(RawTxid(tx.txid)));
         }
-        for (point, output) in outputs_of(tx, location) {
+        for (point, output) in outputs_of(tx, location, self.origin_of(tx, location)) {
             self.outputs.insert(output_key(&point), output);
             self.set_unspent(point, &output, true);
         }
@@ -108,7 +111,7 @@ impl Confirmed {
         self.remove_unsaved(&tx.place);
         self.transactions.remove(location.position());
         self.locations.remove(tx.txid.to_bytes());
-        for (point, output) in outputs_of(&tx, location) {
+        for (point, output) in outputs_of(&tx, location, self.origin_of(&tx, location)) {
             self.outputs.remove(output_key(&point));
             self.set_unspent(point, &output, false);
         }
@@ -117,6 +120,22 @@ impl Confirmed {
         }
         self.count(&tx, -1);
         Some((tx, was_unsaved))
+    }
+
+    /// Returns the origin of a transaction's outputs. Its fee is known if all its inputs are debits.
+    fn origin_of(&self, tx: &WalletTx, location: Location) -> u32 {
+        let origins = tx
+            .debits
+            .iter()
+            .map(|(point, coin)| self.origin(point, coin));
+        let inherited = origins.max().filter(|_| tx.fee.is_some());
+        inherited.unwrap_or(location.height)
+    }
+
+    /// Returns the origin of a confirmed wallet output.
+    pub(super) fn origin(&self, point: &OutPoint, coin: &Coin) -> u32 {
+        let stored = (!coin.is_coinbase).then(|| self.outputs.get(&output_key(point)));
+        stored.flatten().map_or(coin.height, |output| output.origin)
     }
 
     fn set_spender(&mut self, point: OutPoint, spender: Option<RawTxid>) {
@@ -139,8 +158,14 @@ impl Confirmed {
         let by_age = key(&[&[kind], &position, &vout], 0);
         let by_value: [u8; 20] = key(&[&descending(coin.value), &position, &vout], 0);
         let by_address = key(&[coin.pubkey_hash.as_bytes(), &by_value], 0);
+        let by_origin = key(&[&output.origin.to_be_bytes(), &position, &vout], 0);
+        let row = CoinRow::new(point, coin);
+        match (coin.is_coinbase, is_unspent) {
+            (true, _) => {}
+            (false, true) => self.by_origin.insert(by_origin, row),
+            (false, false) => self.by_origin.remove(by_origin),
+        }
         if is_unspent {
-            let row = CoinRow::new(point, coin);
             self.by_age.insert(by_age, row);
             self.by_value.insert(by_value, row);
             self.by_address.insert(by_address, row);
@@ -297,6 +322,16 @@ impl Confirmed {
         self.coins_since(&[0, MINED], 0)
     }
 
+    /// Returns the UTXOs with a nonzero value, lowest origin first.
+    pub(super) fn coins_by_origin(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
+        let rewards = self.coins_since(&[MINED], 0).map(|it| (it.1.height, it));
+        let others = self.by_origin.range([0; 16]..=[0xff; 16], Order::Ascending);
+        let others =
+            others.map(|([a, b, c, d, ..], row)| (u32::from_be_bytes([a, b, c, d]), row.parts()));
+        let all = rewards.merge_by(others, |one, other| one.0 <= other.0);
+        all.map(|it| it.1).filter(|it| it.1.value > Amount::ZERO)
+    }
+
     /// Returns the coinbase UTXOs created in a range of heights, oldest first.
     pub(super) fn coins_mined_at(
         &self,
@@ -366,7 +401,11 @@ impl Confirmed {
 }
 
 /// Returns a transaction's credits as unspent outputs.
-fn outputs_of(tx: &WalletTx, location: Location) -> impl Iterator<Item = (OutPoint, OutputRow)> {
+fn outputs_of(
+    tx: &WalletTx,
+    location: Location,
+    origin: u32,
+) -> impl Iterator<Item = (OutPoint, OutputRow)> {
     tx.credits.iter().map(move |credit| {
         let coin = Coin {
             value: credit.value,
@@ -379,6 +418,7 @@ fn outputs_of(tx: &WalletTx, location: Location) -> impl Iterator<Item = (OutPoi
             OutputRow {
                 coin,
                 index: location.index,
+                origin,
                 spender: None,
             },
         )

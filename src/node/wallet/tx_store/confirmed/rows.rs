@@ -95,6 +95,8 @@ pub(super) struct OutputRow {
     pub coin: Coin,
     /// The index of its transaction in the block.
     pub index: u32,
+    /// See [`TxStore::origin`](crate::wallet::TxStore::origin).
+    pub origin: u32,
     pub spender: Option<RawTxid>,
 }
 

@@ -125,10 +125,31 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
     let mined = such(&|coin| coin.is_coinbase && coin.height >= low);
     itertools::assert_equal(tables.coins_mined_at(low..), mined);
     itertools::assert_equal(tables.nonzero_coins(), such(&|it| it.value > Amount::ZERO));
+    let mut by_origin = such(&|it| it.value > Amount::ZERO);
+    by_origin.sort_by_key(|(point, coin)| (origin(list, point.txid), !coin.is_coinbase));
+    itertools::assert_equal(tables.coins_by_origin(), by_origin);
+    for (point, coin) in &all {
+        assert_eq!(tables.origin(point, coin), origin(list, point.txid));
+    }
+}
+
+/// Searches the ancestors of a transaction for the highest one that the wallet did not fund alone.
+fn origin(list: &[WalletTx], txid: Txid) -> u32 {
+    let mut open = vec![txid];
+    for tx in list.iter().rev() {
+        if !open.contains(&tx.txid) {
+            continue;
+        }
+        if tx.is_coinbase || tx.fee.is_none() || tx.debits.is_empty() {
+            return block_of(tx).1;
+        }
+        open.extend(tx.debits.iter().map(|it| it.0.txid));
+    }
+    unreachable!("the first transaction has no debits")
 }
 
 /// The number of transactions, and of the rows in each table. `compare` checks their content.
-fn rows_of(tables: &Confirmed) -> (usize, [usize; 8]) {
+fn rows_of(tables: &Confirmed) -> (usize, [usize; 9]) {
     (tables.len(), tables.clone().tables().map(|it| it.changes()))
 }
 

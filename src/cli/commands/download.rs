@@ -1,0 +1,109 @@
+//! Keeps the wallet commands from trusting a chain that is still being downloaded.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use quarry_node::rpc::results::{GetBlockchainInfo, GetNodeInfo};
+use serde_json::json;
+
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult};
+use crate::cli::term::progress;
+use crate::cli::wallet_client::WalletClient;
+
+/// A node that lacks more blocks than this must not pay. Fewer may be withheld, and never arrive.
+const MAX_MISSING_BLOCKS: u32 = 6;
+/// How long such a node may make no progress. It exceeds the time in which a stalled peer is replaced.
+const STALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long to wait for the headers of a peer that only claims to be ahead.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for the last few blocks.
+const LAST_BLOCKS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The uptime within which a node usually reaches the peers that it knows.
+const CONNECT_TIME: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Says how far the chain is behind, if it is. What the wallet shows is then partial.
+pub(super) fn lag(chain: &GetBlockchainInfo) -> Option<String> {
+    let GetBlockchainInfo {
+        blocks, headers, ..
+    } = chain;
+    chain
+        .initialblockdownload
+        .then(|| match is_far_behind(chain) {
+            true => format!("the chain is downloaded only up to block {blocks} of {headers}"),
+            false => format!("a peer reports more blocks than the {blocks} that are downloaded"),
+        })
+}
+
+const fn is_far_behind(chain: &GetBlockchainInfo) -> bool {
+    chain.headers.saturating_sub(chain.blocks) > MAX_MISSING_BLOCKS
+}
+
+/// Waits until the node has the blocks that it knows of, because they may spend the wallet's coins.
+/// Fails if it stays far behind.
+pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult {
+    wait_for_first_peer(wallet)?;
+    let mut chain = wallet.chain()?;
+    let (mut target, mut last_progress, mut bar) = (chain.headers, Instant::now(), None);
+    let give_up = |chain: &GetBlockchainInfo, why: String| {
+        let lag = lag(chain).unwrap_or_default();
+        let text =
+            format!("nothing was sent: {lag}, and a later block may spend your coins; {why}");
+        Err(CliError::Failure(text))
+    };
+    if !wallet.has_node() {
+        let why = format!("finish the download with `{}`", context.command("up"));
+        return if is_far_behind(&chain) {
+            give_up(&chain, why)
+        } else {
+            Ok(())
+        };
+    }
+    while chain.initialblockdownload || chain.blocks < target.min(chain.headers) {
+        let stalled = last_progress.elapsed();
+        match (is_far_behind(&chain), chain.initialblockdownload) {
+            (true, _) if stalled >= STALL_TIMEOUT => {
+                let peers = context.command("peers");
+                return give_up(
+                    &chain,
+                    format!("the download has stalled, so check `{peers}`"),
+                );
+            }
+            (false, true) if stalled >= CLAIM_TIMEOUT => break,
+            (false, false) if stalled >= LAST_BLOCKS_TIMEOUT => break,
+            _ => {}
+        }
+        if let Some(lag) = lag(&chain) {
+            let bar = bar.get_or_insert_with(|| {
+                context
+                    .out
+                    .note(format_args!("note: waiting, because {lag}"));
+                progress::blocks("Downloading", chain.headers.into())
+            });
+            bar.set_length(chain.headers.into());
+            bar.set_position(chain.blocks.into());
+        }
+        sleep(POLL_INTERVAL);
+        let before = std::mem::replace(&mut chain, wallet.chain()?);
+        // The blocks that a node without peers mines itself are no progress.
+        let has_changed = (chain.blocks, chain.headers) != (before.blocks, before.headers);
+        if has_changed && (is_far_behind(&before) || is_far_behind(&chain)) && wallet.has_peer() {
+            (target, last_progress) = (chain.headers, Instant::now());
+        }
+    }
+    Ok(())
+}
+
+/// A node that has just started does not know yet that it is behind.
+fn wait_for_first_peer(wallet: &WalletClient<'_>) -> CliResult {
+    if wallet.has_node() && wallet.is_cut_off() {
+        let node: GetNodeInfo = wallet.query("getnodeinfo", json!([]))?;
+        let uptime = Duration::try_from_secs_f64(node.uptime).unwrap_or(CONNECT_TIME);
+        let end = Instant::now() + CONNECT_TIME.saturating_sub(uptime);
+        while Instant::now() < end && !wallet.has_peer() {
+            sleep(POLL_INTERVAL);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,105 @@
+//! The `wallet history` command.
+
+use quarry_core::primitives::{Amount, unix_now};
+use quarry_core::util::format::{count, duration};
+use quarry_node::rpc::results::{
+    Direction, ListPayments, PaymentEntry, PaymentState, RewardTotals,
+};
+use serde_json::{Value, json};
+
+use super::download;
+use crate::cli::context::Context;
+use crate::cli::error::{CliResult, Context as _};
+use crate::cli::wallet_access;
+use crate::cli::wallet_client::WalletClient;
+
+/// Prints the latest `limit` payments with their states, and the sum of the rewards.
+pub(super) fn run(context: &Context, limit: usize) -> CliResult {
+    wallet_access::check_exists(context)?;
+    let wallet = WalletClient::connect(context)?;
+    let lag = download::lag(&wallet.chain()?);
+    let mut result: Value = wallet.query("listpayments", json!([limit]))?;
+    if context.out.is_json() {
+        result["partial"] = json!(lag.is_some());
+        return context.out.json(&result);
+    }
+    let ListPayments {
+        payments,
+        omitted,
+        rewards,
+    } = serde_json::from_value(result).or_fail()?;
+    let mut lines = Vec::new();
+    if omitted > 0 {
+        let all = omitted + payments.len();
+        lines.push(format!(
+            "Not shown: {}; --count {all} shows all.",
+            count(omitted, "older payment")
+        ));
+    } else if payments.is_empty() {
+        lines.push("No payments yet.".to_owned());
+    }
+    lines.extend(payments.iter().map(|it| describe(it, unix_now())));
+    lines.push(describe_rewards(&rewards));
+    context.out.line(lines.join("\n"))?;
+    if payments
+        .iter()
+        .any(|it| it.state == PaymentState::Lost && it.direction == Direction::Sent)
+    {
+        context.out.note(
+            "note: the wallet never pays again by itself; a lost payment returns only if another \
+             branch wins after all",
+        );
+    }
+    if let Some(lag) = lag {
+        context
+            .out
+            .note(format_args!("note: this history is partial, because {lag}"));
+    } else if !wallet.has_node() && wallet.is_cut_off() {
+        context
+            .out
+            .note("note: no node is running, so these are the states in the stored chain");
+    }
+    Ok(())
+}
+
+/// Describes a payment in two lines, of which the second is its txid.
+fn describe(payment: &PaymentEntry, now: u64) -> String {
+    let (amount, txid) = (payment.amount.0, payment.txid);
+    let addresses = match payment.addresses.as_slice() {
+        [only] => only.clone(),
+        several => format!("{} addresses", several.len()),
+    };
+    let what = match payment.direction {
+        Direction::Sent => format!("Sent {amount} to {addresses}"),
+        Direction::Received => format!("Received {amount} at {addresses}"),
+        Direction::Internal => format!("Moved {amount} within the wallet, to {addresses}"),
+    };
+    let fee = payment
+        .fee
+        .map(|fee| fee.0)
+        .filter(|fee| *fee > Amount::ZERO);
+    let fee = fee
+        .map(|fee| format!(", with a fee of {fee}"))
+        .unwrap_or_default();
+    let reason = payment.reason.as_deref().unwrap_or_default();
+    let state = match payment.state {
+        PaymentState::Confirmed => count(payment.confirmations, "confirmation"),
+        PaymentState::Pending => "pending, until a block confirms it".to_owned(),
+        PaymentState::Waiting => format!("waiting, because {reason}"),
+        PaymentState::Dropped => format!("dropped: {reason}"),
+        PaymentState::Replaced => format!("replaced: {reason}"),
+        PaymentState::Lost => format!("LOST, because {reason}"),
+    };
+    let age = duration(now.saturating_sub(payment.time));
+    format!("{what}{fee}, {age} ago: {state}\n  {txid}")
+}
+
+fn describe_rewards(rewards: &RewardTotals) -> String {
+    let (blocks, amount) = (count(rewards.count, "block"), rewards.amount.0);
+    let kept = format!("Rewards: {amount} from {blocks}.");
+    if rewards.lost_count == 0 {
+        return kept;
+    }
+    let (blocks, amount) = (count(rewards.lost_count, "block"), rewards.lost_amount.0);
+    format!("{kept} Not in the active chain: {amount} from {blocks}.")
+}

@@ -1,0 +1,66 @@
+//! Defers Ctrl-C while a command pays, so that it either pays nothing or prints a receipt.
+
+use std::ffi::c_int;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+
+use quarry_core::os::signals::is_ignored;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::flag::{register, register_conditional_default, register_usize};
+use signal_hook::low_level::emulate_default_handler;
+
+use super::error::{CliResult, Context as _};
+
+/// The handlers of SIGINT, SIGTERM and SIGHUP. SIGQUIT always ends the command at once.
+pub(crate) struct Interrupts {
+    is_allowed: Arc<AtomicBool>,
+    is_pending: Arc<AtomicBool>,
+    /// The number of the latest deferred signal.
+    signal: Arc<AtomicUsize>,
+}
+
+impl Interrupts {
+    /// Installs the handlers. The signals end the process as usual until [`Self::defer`].
+    pub(crate) fn install() -> CliResult<Self> {
+        let made = Self {
+            is_allowed: Arc::new(AtomicBool::new(true)),
+            is_pending: Arc::default(),
+            signal: Arc::default(),
+        };
+        for signal in [SIGINT, SIGTERM, SIGHUP]
+            .into_iter()
+            .filter(|it| !is_ignored(*it))
+        {
+            let number = usize::try_from(signal).expect("signal numbers are positive");
+            register_conditional_default(signal, Arc::clone(&made.is_allowed))
+                .and_then(|_| register_usize(signal, Arc::clone(&made.signal), number))
+                .and_then(|_| register(signal, Arc::clone(&made.is_pending)))
+                .or_fail_to("install signal handlers")?;
+        }
+        Ok(made)
+    }
+
+    /// Defers the signals until [`Self::allow`].
+    pub(crate) fn defer(&self) {
+        self.is_allowed.store(false, SeqCst);
+    }
+
+    /// Ends the process now if a signal was deferred, and otherwise at the next one.
+    pub(crate) fn allow(&self) {
+        self.is_allowed.store(true, SeqCst);
+        if let Ok(signal @ 1..) = c_int::try_from(self.signal.load(SeqCst)) {
+            // A shell interrupts its script only if the command ends by the signal.
+            let _ = emulate_default_handler(signal);
+        }
+    }
+
+    /// Returns whether a signal has been deferred.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.is_pending.load(SeqCst)
+    }
+
+    /// Returns the same as a flag that cancels mining.
+    pub(crate) fn flag(&self) -> &AtomicBool {
+        &self.is_pending
+    }
+}

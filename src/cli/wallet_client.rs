@@ -1,0 +1,261 @@
+//! Calls the RPC methods of the selected wallet: in the running node or, if there is none, in this
+//! process. The wallet commands therefore take the same path with and without a node.
+
+use std::path::Path;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::thread;
+use std::time::Duration;
+
+use quarry_core::keys::Address;
+use quarry_core::primitives::{BlockHash, PubkeyHash, Txid};
+use quarry_node::network::has_had_peers;
+use quarry_node::node::{OfflineWallets, shell_word};
+use quarry_node::rpc::results::{GetBlockchainInfo, GetWalletBalance};
+use quarry_node::rpc::{Client, ClientError, RpcError, code};
+use quarry_node::wallet::FeeRate;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::backend::{Backend, IfMissing, rpc_failure};
+use super::context::Context;
+use super::error::{CliError, CliResult, Context as _};
+use super::interrupts::Interrupts;
+use super::term::passphrase::Secret;
+use super::term::progress;
+use super::wallet_access::{note_if_default_joins, with_passphrase_hint};
+
+/// Unlock timeout of the wallet, in seconds. It matters only if relocking after the payment fails.
+const UNLOCK_SECONDS: u64 = 60;
+/// Maximum number of unlock attempts per payment. A concurrent `send` may relock the wallet between
+/// our unlock and our payment.
+const UNLOCK_TRIES: u32 = 2;
+/// A node that takes longer for a query is loading the wallet.
+const SPINNER_DELAY: Duration = Duration::from_secs(1);
+
+/// The selected wallet.
+pub(crate) struct WalletClient<'a> {
+    context: &'a Context,
+    service: Service,
+    /// Kept, so that the user is asked only once.
+    passphrase: Option<Secret>,
+}
+
+enum Service {
+    Node(Client),
+    InProcess(Box<OfflineWallets>),
+}
+
+impl<'a> WalletClient<'a> {
+    /// Connects to the running node or, if there is none, opens the chain and the wallets.
+    pub(crate) fn connect(context: &'a Context) -> CliResult<Self> {
+        Ok(match Backend::find(context, IfMissing::Fail)? {
+            Backend::Online(client) => Self::of_node(context, client),
+            Backend::Offline(chain) => {
+                let max_tx_fee = context.settings.max_tx_fee();
+                let wallets = OfflineWallets::open(chain, &context.datadir, max_tx_fee);
+                let wallets = Box::new(wallets.or_fail_to("open the wallet")?);
+                Self::new(context, Service::InProcess(wallets))
+            }
+        })
+    }
+
+    pub(crate) fn of_node(context: &'a Context, client: Client) -> Self {
+        let name = context.named_wallet().unwrap_or_default();
+        Self::new(context, Service::Node(client.for_wallet(name)))
+    }
+
+    const fn new(context: &'a Context, service: Service) -> Self {
+        Self {
+            context,
+            service,
+            passphrase: None,
+        }
+    }
+
+    pub(crate) const fn has_node(&self) -> bool {
+        matches!(self.service, Service::Node(_))
+    }
+
+    /// Calls a method, for a caller that handles some errors itself.
+    pub(crate) fn call<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: Value,
+    ) -> Result<T, ClientError> {
+        match &self.service {
+            Service::Node(client) => client.get(method, params),
+            Service::InProcess(wallets) => {
+                let name = self.context.named_wallet().unwrap_or_default();
+                let result = wallets.call(name, method, params);
+                let parse = |value| serde_json::from_value(value).map_err(RpcError::internal);
+                result.and_then(parse).map_err(ClientError::Rpc)
+            }
+        }
+    }
+
+    /// Calls a method that changes nothing. This process logs the progress of a wallet's first load;
+    /// for a node's, it shows a spinner.
+    pub(crate) fn query<T: DeserializeOwned>(&self, method: &str, params: Value) -> CliResult<T> {
+        let (running, ended) = channel::<()>();
+        let show_spinner = move || {
+            if ended.recv_timeout(SPINNER_DELAY) == Err(RecvTimeoutError::Timeout) {
+                let spinner = progress::spinner("The node is loading the wallet");
+                let _ = ended.recv();
+                spinner.finish_and_clear();
+            }
+        };
+        let result = thread::scope(|scope| {
+            let _running = running;
+            if self.has_node() {
+                scope.spawn(show_spinner);
+            }
+            self.call(method, params)
+        });
+        result.map_err(|error| self.failure(error))
+    }
+
+    /// Converts the error of a call.
+    pub(crate) fn failure(&self, error: ClientError) -> CliError {
+        match error.code() {
+            Some(code::METHOD_NOT_FOUND) => CliError::Failure(format!(
+                "the running node is of an older release than this command; stop it with `{}`, and \
+                 start it again",
+                self.context.command("stop")
+            )),
+            _ => rpc_failure(error),
+        }
+    }
+
+    /// Returns the balance of one of the wallet's addresses, or of the whole wallet.
+    pub(crate) fn balance(&self, address: Option<Address>) -> CliResult<GetWalletBalance> {
+        self.query(
+            "getwalletbalance",
+            json!([address.map(|it| it.to_string())]),
+        )
+    }
+
+    pub(crate) fn chain(&self) -> CliResult<GetBlockchainInfo> {
+        self.query("getblockchaininfo", json!([]))
+    }
+
+    /// Returns whether a peer is connected.
+    pub(crate) fn has_peer(&self) -> bool {
+        let count = || self.call::<usize>("getconnectioncount", json!([]));
+        self.has_node() && count().is_ok_and(|count| count > 0)
+    }
+
+    /// Returns whether no peer is connected, although the network has other nodes.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        !self.has_peer() && has_had_peers(self.context.network().path())
+    }
+
+    /// Loads the wallet, which only the methods that change it need.
+    pub(crate) fn load(&self) -> CliResult {
+        let context = self.context;
+        if let Service::Node(client) = &self.service {
+            note_if_default_joins(context, client);
+        }
+        let name = context.named_wallet().unwrap_or_default();
+        match self.call::<Value>("loadwallet", json!([name])) {
+            // `loadwallet` also succeeds for a default wallet that was already loaded.
+            Ok(_) if name.is_empty() || !self.has_node() => {}
+            Ok(_) => context.out.note(format_args!(
+                "note: the node has loaded the wallet '{name}'; while several wallets are loaded, \
+                 RPC clients must specify one; to unload it, run `{}`",
+                context.command(&format!("rpc unloadwallet {}", shell_word(Path::new(name))))
+            )),
+            Err(error) if error.code() == Some(code::WALLET_ALREADY_LOADED) => {}
+            Err(error) => return Err(error).or_fail(),
+        }
+        Ok(())
+    }
+
+    /// Calls a method that sends a transaction, and unlocks the wallet for that call if necessary.
+    /// Signals stay deferred, so that the caller can report the result.
+    pub(crate) fn send<T: DeserializeOwned>(
+        &mut self,
+        interrupts: &Interrupts,
+        method: &str,
+        params: &Value,
+    ) -> CliResult<Result<T, ClientError>> {
+        let is_locked = |response: &Result<T, ClientError>| {
+            let error = response.as_ref().err();
+            error.is_some_and(|error| error.code() == Some(code::WALLET_UNLOCK_NEEDED))
+        };
+        interrupts.defer();
+        let mut response = self.call(method, params.clone());
+        if is_locked(&response) {
+            if self.passphrase.is_none() {
+                interrupts.allow();
+                self.passphrase = Some(self.context.passphrase.existing()?);
+                interrupts.defer();
+            }
+            let passphrase = self.passphrase.as_deref().map_or("", String::as_str);
+            for _ in 0..UNLOCK_TRIES {
+                self.call::<()>("walletpassphrase", json!([passphrase, UNLOCK_SECONDS]))
+                    .map_err(|error| with_passphrase_hint(rpc_failure(error), passphrase))?;
+                if interrupts.is_pending() {
+                    break;
+                }
+                response = self.call(method, params.clone());
+                if !is_locked(&response) {
+                    break;
+                }
+            }
+            // If this fails, the unlock timeout relocks the wallet.
+            let _ = self.call::<()>("walletlock", json!([]));
+        }
+        match response {
+            _ if is_locked(&response) && interrupts.is_pending() => {
+                Err(CliError::failure("interrupted before signing"))
+            }
+            Err(error @ (ClientError::BadAnswer { .. } | ClientError::Timeout(_))) => {
+                Err(CliError::Failure(format!(
+                    "the node did not respond, but it may have sent the transaction; check `{}` \
+                     before you try again ({error})",
+                    self.context.wallet_command("wallet history")
+                )))
+            }
+            response => Ok(response),
+        }
+    }
+
+    /// Without a node, mines the transactions `txids` into blocks that pay `payout`, and returns the
+    /// last block. The wallet has recorded them already, so a failure only adds to `warnings`, as
+    /// does the lack of a peer that could have them.
+    pub(crate) fn deliver(
+        &self,
+        txids: &[Txid],
+        payout: impl FnOnce() -> CliResult<PubkeyHash>,
+        interrupts: &Interrupts,
+        warnings: &mut Vec<String>,
+    ) -> Option<BlockHash> {
+        let Service::InProcess(wallets) = &self.service else {
+            let alone = "no peer is connected, so no other node has this transaction yet; the node \
+                         delivers it once a peer connects";
+            warnings.extend(self.is_cut_off().then(|| alone.to_owned()));
+            return None;
+        };
+        let spinner = progress::spinner("Mining the block");
+        let mined = payout().and_then(|to| wallets.confirm(txids, to, interrupts.flag()).or_fail());
+        spinner.finish_and_clear();
+        let up = self.context.command("up");
+        match &mined {
+            Err(error) => warnings.push(format!(
+                "the transaction is made, but no block has it ({error}); `{up}` delivers it"
+            )),
+            Ok(_) if self.is_cut_off() => warnings.push(format!(
+                "no node is running, so no other node has this transaction yet; `{up}` delivers it. \
+                 Its block and that block's reward are lost if the network has mined more meanwhile"
+            )),
+            Ok(_) => {}
+        }
+        mined.ok().flatten()
+    }
+}
+
+/// Formats a fee rate as the RPC methods take it.
+pub(crate) fn per_byte(rate: FeeRate) -> String {
+    let rate = rate.units_per_kilobyte();
+    format!("{}.{:03}", rate / 1000, rate % 1000)
+}

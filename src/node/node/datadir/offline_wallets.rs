@@ -1,0 +1,110 @@
+//! The wallets of a data directory without a node: the node's own wallet service and RPC methods, on
+//! the stored chain and the saved mempool.
+
+use std::io;
+use std::sync::atomic::AtomicBool;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use quarry_core::primitives::{Amount, BlockHash, MAX_MONEY, PubkeyHash, Txid};
+use serde_json::Value;
+use tokio_util::sync::CancellationToken;
+
+use super::DataDir;
+use super::offline::OfflineChain;
+use crate::mempool::{self, MempoolHandle, MempoolTask};
+use crate::miner::{self, GenerateError};
+use crate::rpc::{ActiveCalls, InProcess, LongPolls, RpcContext, RpcError};
+use crate::wallet_service::WalletService;
+
+/// Interval between checks whether the saved mempool has been loaded.
+const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// Wallets that this process has opened. Like [`OfflineChain`], they keep a node from starting.
+pub struct OfflineWallets {
+    // The fields are dropped in this order, so that nothing outlives the chain.
+    rpc: InProcess,
+    _mempool: MempoolThread,
+    _chain: OfflineChain,
+}
+
+/// Stops the mempool when dropped.
+struct MempoolThread(MempoolHandle, Option<MempoolTask>);
+
+impl Drop for MempoolThread {
+    fn drop(&mut self) {
+        self.0.stop_blocking();
+        // A database error has already failed the call that met it.
+        let _ = self.1.take().map(MempoolTask::join);
+    }
+}
+
+impl OfflineWallets {
+    /// Starts the services that wallets need. No transaction may pay more than `max_tx_fee`.
+    pub fn open(chain: OfflineChain, datadir: &DataDir, max_tx_fee: Amount) -> io::Result<Self> {
+        let (handle, clock) = (chain.chain().clone(), chain.time.clock());
+        let network = datadir.network(handle.reader().spec());
+        let (mempool, task) =
+            mempool::spawn_read_only(handle.clone(), clock.clone(), network.mempool_file())?;
+        let thread = MempoolThread(mempool.clone(), Some(task));
+        while mempool.info_blocking().is_some_and(|info| !info.is_loaded) {
+            sleep(LOAD_POLL_INTERVAL);
+        }
+        let context = RpcContext {
+            chain: handle,
+            mempool,
+            miner: None,
+            stratum: None,
+            network: None,
+            expects_peers: false,
+            wallet: WalletService::new(datadir.path()).with_max_tx_fee(max_tx_fee),
+            long_polls: LongPolls::default(),
+            stop: CancellationToken::new(),
+            clock,
+            started: Instant::now(),
+            mock_time: None,
+            active: ActiveCalls::default(),
+            database: network.database(),
+            set_debug_log: |_, _| {},
+        };
+        Ok(Self {
+            rpc: InProcess::new(context)?,
+            _mempool: thread,
+            _chain: chain,
+        })
+    }
+
+    /// Calls an RPC method on the wallet `wallet`.
+    pub fn call(&self, wallet: &str, method: &str, params: Value) -> Result<Value, RpcError> {
+        self.rpc.call(wallet, method, params)
+    }
+
+    /// Mines blocks that pay `payout`, until the transactions `txids` have left the mempool. Returns
+    /// the last block, or `None` if none was needed.
+    pub fn confirm(
+        &self,
+        txids: &[Txid],
+        payout: PubkeyHash,
+        cancel: &AtomicBool,
+    ) -> Result<Option<BlockHash>, GenerateError> {
+        let RpcContext {
+            chain,
+            mempool,
+            clock,
+            ..
+        } = &*self.rpc.context;
+        for txid in txids {
+            // The saved mempool may fill a block. Without the priority, only more blocks are needed.
+            let _ = mempool.prioritise_blocking(*txid, (MAX_MONEY / 1000).cast_signed());
+        }
+        let mut last = None;
+        // A chain of unconfirmed ancestors that needs more blocks is left to a node.
+        for _ in txids {
+            if txids.iter().all(|it| mempool.get_blocking(*it).is_none()) {
+                break;
+            }
+            last = miner::generate_blocking(chain, Some(mempool), payout, 1, clock, cancel)?.pop();
+        }
+        Ok(last)
+    }
+}

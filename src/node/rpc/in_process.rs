@@ -1,0 +1,61 @@
+//! Calls RPC methods within the process, without a server.
+
+use std::cell::Cell;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::runtime::{Builder, Runtime};
+
+use super::schema::arguments::Arguments;
+use super::schema::method::Call;
+use super::{NodeInfo, RpcContext, RpcError, methods};
+use crate::http::{Permit, PermitPool};
+
+/// The methods of a node, for a single caller.
+pub(crate) struct InProcess {
+    pub(crate) context: Arc<RpcContext>,
+    node: NodeInfo,
+    permit: Permit,
+    runtime: Runtime,
+}
+
+impl InProcess {
+    pub(crate) fn new(context: RpcContext) -> io::Result<Self> {
+        let mut builder = Builder::new_multi_thread();
+        let runtime = builder.worker_threads(1).enable_time().build()?;
+        let permit = runtime.block_on(PermitPool::new(1, Duration::from_secs(1)).acquire());
+        Ok(Self {
+            context: Arc::new(context),
+            node: NodeInfo::default(),
+            permit: permit.expect("a new pool has a free permit"),
+            runtime,
+        })
+    }
+
+    /// Calls a method on the wallet `wallet`. Blocking.
+    pub(crate) fn call(
+        &self,
+        wallet: &str,
+        method: &str,
+        params: Value,
+    ) -> Result<Value, RpcError> {
+        let method = methods::find(method).ok_or_else(|| RpcError::internal(method))?;
+        let call = Call {
+            context: &self.context,
+            node: &self.node,
+            args: &Arguments::bind(method.params, params, || method.help())?,
+            cancelled: &self.context.stop,
+            runtime: self.runtime.handle(),
+            wallet: Some(wallet),
+            permit: &self.permit,
+            raw_json: Cell::new(None),
+        };
+        let result = (method.run)(&call)?;
+        match call.raw_json.take() {
+            Some(text) => serde_json::from_str(&text).map_err(RpcError::internal),
+            None => Ok(result),
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! `listpayments` and `getpayment`: what has become of each payment.
+
+use quarry_core::primitives::Amount;
+use serde_json::json;
+
+use crate::rpc::results::{
+    DecimalAmount, Direction, ListPayments, PaymentEntry, PaymentState, RewardTotals,
+};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::wallet::{Payee, WalletTx};
+use crate::wallet_service::fate::{Fate, total};
+use crate::wallet_service::{Error, OpenWallet};
+
+pub(crate) const GETPAYMENT: Method = Method {
+    name: "getpayment",
+    params: &[required("txid", Kind::Text, "The transaction id")],
+    description: "Quarry: returns the state of a payment of the wallet, which need not be loaded. \
+        `direction` is sent, received or internal. `state` is confirmed, pending (in the mempool), \
+        waiting, dropped, replaced or lost; the last four have a `reason`.",
+    result: "{\"txid\": \"hex\", \"direction\": \"str\", \"addresses\": [\"str\", ...], \
+        \"amount\": n, \"fee\": n|null, \"time\": n, \"confirmations\": n, \"state\": \"str\", \
+        \"reason\": \"str\"|null, \"replaced_by\"?: \"hex\"} (object)",
+    run: getpayment,
+};
+
+pub(crate) const LISTPAYMENTS: Method = Method {
+    name: "listpayments",
+    params: &[optional("count", Kind::Integer, "The number of payments").with_default("20")],
+    description: "Quarry: returns the latest payments of the wallet, which need not be loaded, \
+        oldest first and as getpayment describes them. It also sums up the block rewards; the lost \
+        ones are those that the active chain does not have.",
+    result: "{\"payments\": [{...}, ...], \"omitted\": n, \"rewards\": {\"count\": n, \
+        \"amount\": n, \"lost_count\": n, \"lost_amount\": n}} (object)",
+    run: listpayments,
+};
+
+fn getpayment(call: &Call<'_>) -> RpcResult {
+    let txid = call.args.required_txid("txid")?;
+    call.read_wallet(|open| {
+        let tx = open.tx_store.transaction(&txid);
+        Ok(json!(entry(
+            call,
+            open,
+            &*tx.ok_or(Error::UnknownTransaction)?
+        )))
+    })
+}
+
+fn listpayments(call: &Call<'_>) -> RpcResult {
+    let count: usize = call.args.integer("count")?.unwrap_or(20);
+    call.read_wallet(|open| {
+        let (mut payments, mut omitted) = (Vec::new(), 0);
+        let [mut kept, mut lost] = [(0, Amount::ZERO); 2];
+        for tx in open.tx_store.newest_first() {
+            if tx.is_coinbase {
+                let sum = if tx.place.is_confirmed() {
+                    &mut kept
+                } else {
+                    &mut lost
+                };
+                let amount = sum.1.checked_add(total(&tx.credits));
+                *sum = (sum.0 + 1, amount.unwrap_or(Amount::MAX));
+            } else if payments.len() < count {
+                payments.push(entry(call, open, &tx));
+            } else {
+                omitted += 1;
+            }
+        }
+        payments.reverse();
+        let rewards = RewardTotals {
+            count: kept.0,
+            amount: DecimalAmount(kept.1),
+            lost_count: lost.0,
+            lost_amount: DecimalAmount(lost.1),
+        };
+        Ok(json!(ListPayments {
+            payments,
+            omitted,
+            rewards
+        }))
+    })
+}
+
+fn entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> PaymentEntry {
+    let (direction, outputs) = match (tx.is_outgoing(), tx.payees.is_empty()) {
+        (false, _) => (Direction::Received, tx.credits.to_vec()),
+        (true, false) => (Direction::Sent, tx.payees.to_vec()),
+        (true, true) => (Direction::Internal, without_change(open, tx)),
+    };
+    let fate = Fate::of(&call.wallet_context(), open, tx);
+    let (state, replaced_by) = match fate {
+        Fate::Confirmed => (PaymentState::Confirmed, None),
+        Fate::InMempool => (PaymentState::Pending, None),
+        Fate::Inactive | Fate::NotDownloaded | Fate::Contested => (PaymentState::Waiting, None),
+        Fate::Dropped => (PaymentState::Dropped, None),
+        Fate::Replaced(txid) => (PaymentState::Replaced, Some(txid)),
+        Fate::Lost(_) => (PaymentState::Lost, None),
+    };
+    PaymentEntry {
+        txid: tx.txid,
+        direction,
+        addresses: (outputs.iter().map(|it| call.context.address(it.hash))).collect(),
+        amount: DecimalAmount(total(&outputs)),
+        fee: tx.fee.map(DecimalAmount),
+        time: tx.seen,
+        confirmations: u32::try_from(open.tx_store.confirmations(tx.place)).unwrap_or(0),
+        state,
+        reason: fate.reason(),
+        replaced_by,
+    }
+}
+
+/// Returns the outputs of a payment to the wallet itself, except its change: the last of several
+/// outputs that goes to a change address, or back to an address that pays.
+fn without_change(open: &OpenWallet<'_>, tx: &WalletTx) -> Vec<Payee> {
+    let is_change = |it: &Payee| {
+        open.is_change(&it.hash)
+            || tx
+                .debits
+                .iter()
+                .any(|(_, coin)| coin.pubkey_hash == it.hash)
+    };
+    let mut outputs = tx.credits.to_vec();
+    if let Some(at) = outputs
+        .iter()
+        .rposition(is_change)
+        .filter(|_| outputs.len() > 1)
+    {
+        outputs.remove(at);
+    }
+    outputs
+}

@@ -1,0 +1,205 @@
+//! What the wallet says has become of a payment, and of its funds.
+
+use std::sync::atomic::Ordering;
+
+use serde_json::{Value, json};
+
+use super::spending::text;
+use super::states::EXTERNAL;
+use crate::rpc::tests::Node;
+
+impl Node {
+    fn state_of(&self, wallet: &str, txid: &Value) -> String {
+        let payment = self.wallet_call(wallet, "getpayment", json!([txid]));
+        let [state, reason] = ["state", "reason"].map(|key| payment[key].as_str());
+        [state, reason]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
+            .join(": ")
+    }
+
+    /// Mines two rewards, and pays 7 from the second. Returns the payment.
+    fn pay_from_second_reward(&self) -> Value {
+        self.mine_to_wallet("", 2);
+        let old = &self.default_coins()[0];
+        let old = json!([{ "txid": old["txid"], "vout": 0 }]);
+        self.call("lockunspent", json!([false, old]));
+        let txid = self.send_away(7)["txid"].take();
+        self.call("lockunspent", json!([true]));
+        txid
+    }
+
+    /// Makes the block that `fork_at` has replaced, and one more, the active chain again.
+    fn return_to(&self, block: &Value) {
+        let height = &self.call("getblockheader", json!([block]))["height"];
+        let rival = self.call("getblockhash", json!([height]));
+        self.call("invalidateblock", json!([rival]));
+        self.call("reconsiderblock", json!([block]));
+        self.chain.clock.fetch_add(1, Ordering::Relaxed);
+        self.call("generateblock", json!([EXTERNAL, []]));
+    }
+}
+
+#[test]
+fn payment_on_an_erased_reward_is_lost_and_named_when_it_is_repeated() {
+    let node = Node::like_dev();
+    let first = node.pay_from_second_reward();
+    assert_eq!(node.state_of("", &first), "pending");
+    let block = node.fork_at(2);
+    let state = node.state_of("", &first);
+    assert!(
+        state.starts_with("lost: its coins come from the reward"),
+        "{state}"
+    );
+    assert_eq!(node.send_away(6)["earlier"], json!([]));
+    assert_eq!(node.send_away(7)["earlier"], json!([first]));
+    let listed = node.call("listpayments", json!([2]));
+    assert_eq!(listed["omitted"], 1);
+    let rewards = r#"{"count":1,"amount":50.00000000,"lost_count":1,"lost_amount":50.00000000}"#;
+    assert_eq!(listed["rewards"].to_string(), rewards);
+    // The wallet does not send it again when its reward returns.
+    node.return_to(&block);
+    node.reload("");
+    assert!(node.state_of("", &first).starts_with("lost"));
+}
+
+#[test]
+fn conflicted_payment_returns_with_its_coins_unless_it_was_repeated() {
+    for (is_repeated, state) in [(false, "pending"), (true, "lost")] {
+        let node = Node::like_dev();
+        node.mine_to_wallet("", 3);
+        let coins = node.default_coins();
+        let first = node.send_away(7)["txid"].take();
+        // The rival also spends the third reward, so it cannot return without that block.
+        let inputs = [coins[0].clone(), coins[2].clone()];
+        let rival = node.signed_spend(&inputs, json!({ EXTERNAL: 100 }), 0);
+        node.call("generateblock", json!([EXTERNAL, [rival]]));
+        let lost = "lost: another transaction, in block 4, has spent the coins that it needs";
+        assert_eq!(node.state_of("", &first), lost);
+        if is_repeated {
+            assert_eq!(node.send_away(7)["earlier"], json!([first]));
+        }
+        node.fork_at(3);
+        node.reload("");
+        assert!(
+            node.state_of("", &first).starts_with(state),
+            "{is_repeated}"
+        );
+    }
+}
+
+#[test]
+fn fee_bump_replaces_a_payment_for_its_sender_and_its_recipient() {
+    let node = Node::like_dev();
+    node.mine_to_wallet("", 1);
+    let shop = node.open_shop();
+    let old = node.wallet_call("", "sendtoaddress", json!([shop, 1]));
+    assert_eq!(node.state_of("shop", &old), "pending");
+    let new = node.wallet_call("", "bumpfee", json!([old]))["txid"].take();
+    for (wallet, direction) in [("", "sent"), ("shop", "received")] {
+        let payment = node.wallet_call(wallet, "getpayment", json!([old]));
+        assert_eq!(
+            [&payment["state"], &payment["direction"]],
+            ["replaced", direction]
+        );
+        assert_eq!(
+            [&payment["replaced_by"], &payment["addresses"]],
+            [&new, &json!([shop])]
+        );
+        assert_eq!(text(&payment["amount"]), "1.00000000");
+        node.mine_elsewhere(1);
+    }
+    assert_eq!(
+        node.wallet_call("", "sendfrom", json!(["*", shop, 1]))["earlier"],
+        json!([])
+    );
+}
+
+#[test]
+fn payment_on_an_erased_receipt_is_lost() {
+    let node = Node::like_dev();
+    node.mine_to_wallet("", 1);
+    let receipt = node.wallet_call("", "sendtoaddress", json!([node.open_shop(), 5]));
+    node.mine_elsewhere(1);
+    let paid = node.wallet_call("shop", "sendtoaddress", json!([EXTERNAL, 2]));
+    node.fork_at(1);
+    assert!(node.state_of("shop", &receipt).starts_with("dropped"));
+    let state = node.state_of("shop", &paid);
+    assert!(
+        state.starts_with("lost: its coins come from a payment"),
+        "{state}"
+    );
+}
+
+#[test]
+fn moved_wallet_delivers_its_payment_once_the_chain_has_its_reward() {
+    let (old, new) = (Node::like_dev(), Node::like_dev());
+    old.mine_to_wallet("", 3);
+    let txid = old.send_away(120)["txid"].take();
+    let copy = old.dir.path().join("copy.json");
+    old.call("backupwallet", json!([copy]));
+    new.call("restorewallet", json!(["moved", copy]));
+    assert!(new.state_of("moved", &txid).starts_with("waiting"));
+    // A new node mines before it meets its network.
+    new.mine_elsewhere(1);
+    new.reload("moved");
+    for height in 1..=3 {
+        let hash = old.call("getblockhash", json!([height]));
+        new.call(
+            "submitblock",
+            json!([old.call("getblock", json!([hash, 0]))]),
+        );
+        new.balance_text("moved");
+    }
+    assert_eq!(new.state_of("moved", &txid), "pending");
+}
+
+#[test]
+fn wallet_balance_tells_reserved_and_locked_coins_from_spendable_ones() {
+    let node = Node::like_dev();
+    let address = node.mine_to_wallet("", 4);
+    let later = json!({ "outputs": { EXTERNAL: 1 }, "options": { "locktime": 100 } });
+    let waiting = node.call("send", later)["txid"].take();
+    assert!(
+        node.state_of("", &waiting)
+            .starts_with("waiting: the mempool")
+    );
+    node.send_away(7);
+    let coin = &node.default_coins()[0];
+    node.call(
+        "lockunspent",
+        json!([false, [{ "txid": coin["txid"], "vout": 0 }]]),
+    );
+    let keys = [
+        "balance",
+        "spendable",
+        "being_spent",
+        "reserved",
+        "locked",
+        "pending",
+        "available",
+    ];
+    for (owner, change) in [(Value::Null, 43.0), (address, 0.0)] {
+        let funds = node.call("getwalletbalance", json!([owner]));
+        let amounts = keys.map(|key| funds[key].as_f64().expect("an amount"));
+        assert_eq!(
+            amounts,
+            [200.0, 50.0, 50.0, 50.0, 50.0, change, 50.0 + change]
+        );
+        assert_eq!(funds["reserved_by"], json!([waiting]));
+    }
+}
+
+#[test]
+fn reading_a_wallet_does_not_load_it() {
+    let node = Node::like_dev();
+    let shop = node.open_shop();
+    node.call("unloadwallet", json!(["shop"]));
+    node.call("generatetoaddress", json!([2, shop]));
+    let funds = node.wallet_call("shop", "getwalletbalance", json!([]));
+    assert_eq!(text(&funds["balance"]), "100.00000000");
+    assert_eq!(node.call("listwallets", json!([])), json!([""]));
+    let missing = node.request_at("/wallet/other", "listpayments", json!([]));
+    assert_eq!(missing["error"]["code"], -18);
+}
