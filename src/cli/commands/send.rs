@@ -103,10 +103,14 @@ fn pay(
     ]);
     let sent: SendFrom = match wallet.send(interrupts, "sendfrom", &params)? {
         Err(error) if error.code() == Some(code::WALLET_INSUFFICIENT_FUNDS) => {
-            let reason = format!(
-                "The fee comes on top of the amount. {}",
-                wallet.failure(error)
-            );
+            // Another payment may have taken the coins meanwhile.
+            let funds = wallet.balance(from)?;
+            let reason = if funds.available.0 < args.amount {
+                shortfall(context, wallet, args.amount, from, &funds)?
+            } else {
+                let failure = wallet.failure(error);
+                format!("The fee comes on top of the amount. {failure}")
+            };
             return not_enough_funds(context, &reason);
         }
         sent => sent.map_err(|error| wallet.failure(error))?,
@@ -115,7 +119,7 @@ fn pay(
     let repeats = earlier.iter().map(|txid| {
         format!(
             "you have made an equal payment before, {txid}; it is neither confirmed nor in the \
-         mempool, but could still arrive as well"
+             mempool, but could still arrive as well"
         )
     });
     let mut warnings: Vec<String> = repeats.collect();
