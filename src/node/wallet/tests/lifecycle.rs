@@ -5,7 +5,7 @@ use std::fs;
 use quarry_core::keys::Address;
 
 use super::*;
-use crate::wallet::{Branch, GAP_LIMIT, PhraseError, WalletError};
+use crate::wallet::{Branch, GAP_LIMIT, LOOKAHEAD, PhraseError, WalletError};
 
 #[test]
 fn a_reopened_wallet_is_the_same_wallet() {
@@ -245,25 +245,22 @@ fn phrase_restores_standard_bip44_addresses() {
     assert_eq!(wallet.recovery_phrase().expect("unlocked").as_str(), long);
 }
 
-/// W7, with a gap limit of 20. `u` is a used address, and the numbers count unused ones.
+/// `u` is a used address, and the numbers count unused ones.
 /// ```text
-/// u 1..19 u        both found
-/// u 1..20 u        the second is beyond the gap limit and is not found
+/// u 1..999 u       both found
+/// u 1..1000 u      the second is beyond the lookahead and is not found
 /// ```
 ///
 /// Covers scenario W7.
 #[test]
 fn discovery_bridges_gaps_below_the_limit() {
-    for (unused, found) in [
-        (GAP_LIMIT - 2, true),
-        (GAP_LIMIT - 1, true),
-        (GAP_LIMIT, false),
-    ] {
+    for (unused, found) in [(GAP_LIMIT, true), (LOOKAHEAD - 1, true), (LOOKAHEAD, false)] {
         let (_dir, path) = temp_wallet_path();
         let mut old = Wallet::restore(&path, PHRASE, None).expect("restore");
-        let addresses: Vec<_> = (0..unused + 2)
-            .map(|_| old.new_address(COIN_TYPE).expect("new"))
-            .collect();
+        let mut addresses = vec![old.new_address(COIN_TYPE).expect("new")];
+        let account = old.file.account(COIN_TYPE).expect("an account");
+        let next = account.hashes_in(Branch::External, 1..unused + 2);
+        addresses.extend(next.expect("derived"));
         let used = [addresses[0], addresses[addresses.len() - 1]];
         let change = old.new_change_address(COIN_TYPE).expect("new");
 
