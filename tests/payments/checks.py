@@ -3,7 +3,7 @@
 import math
 from collections.abc import Iterator
 
-from ledger import Chain, Coin, satoshis
+from ledger import Chain, Coin, Ledger, satoshis
 from nodes import Failure, Node
 from payment import Payment
 
@@ -35,16 +35,15 @@ def could_pay(payment: Payment, view: Chain, senders: dict[str, Node], below: fl
     return sum(sorted(values)[-MAX_INPUTS:]) >= payment.amount
 
 
-def check_safest_coins(chain: Chain, payment: Payment, senders: dict[str, Node]) -> None:
-    """A payment is lost with a reward only if the wallet had no safer coins."""
-    if payment.txid and chain.lacks_reward(payment.txid):
-        view = Chain(chain.ledger, payment.tip)
-        origin = view.origin(payment.txid)
-        if could_pay(payment, view, senders, origin):
-            raise Failure(
-                f"a payment was lost although the wallet had safer coins: at height {view.height}, "
-                f"{payment} with a coin of origin {origin}"
-            )
+def check_loss(ledger: Ledger, payment: Payment, senders: dict[str, Node]) -> None:
+    """Without a conflict, a payment is lost only if the wallet had no safer coins."""
+    view = Chain(ledger, payment.tip)
+    origin = view.origin(payment.txid)
+    if could_pay(payment, view, senders, origin):
+        raise Failure(
+            f"a payment was lost although the wallet had safer coins: at height {view.height}, "
+            f"{payment} with a coin of origin {origin}"
+        )
 
 
 def check_conflict(chain: Chain, previous: Chain, txid: str, senders: dict[str, Node]) -> None:

@@ -29,6 +29,8 @@ def connect(nodes: list[Node]) -> None:
             node.rpc("addnode", peer.multiaddr, "add")
     wait_for("a full mesh", lambda: all(it.rpc("getconnectioncount") == 3 for it in nodes))
     wait_for("the first sync", lambda: len({node.tip() for node in nodes}) == 1)
+    # Those blocks are dated ahead of the clock. Blocks within that time would raise the difficulty.
+    wait_for("the clock", lambda: time.time() >= nodes[0].header()["time"])
     hash_rate = nodes[0].block_work() // len(nodes)
     for node in nodes:
         node.rpc("sethashrate", hash_rate)

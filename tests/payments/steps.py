@@ -1,5 +1,6 @@
 """The steps of the random walk."""
 
+import math
 import random
 import shutil
 import signal
@@ -9,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import checks
-from ledger import COIN, NOBODY, Chain
+from ledger import COIN, NOBODY, Chain, Coin
 from network import Network
 from nodes import TIMEOUT, Failure, Node, Wallet, pause, wait_for
 from payment import Payment
@@ -35,26 +36,27 @@ class Walk:
         self.senders: dict[str, Node] = {}
 
     def run(self, payments: int) -> None:
-        """Takes each kind of step once, and then random steps until enough payments are reported."""
+        """Takes each kind of step once, then random steps until enough payments are reported."""
         weights: dict[Callable[[Node], None], int] = {
-            self.pay_in_turn: 10, self.pay_at_once: 20, self.pay_from_address: 4,
-            self.leave_tiny_change: 3, self.pay_alone: 3, self.pay_stopped: 2, self.pay_syncing: 1,
-            self.pay_on_two_machines: 2, self.interrupt: 2, self.interrupt_stopped: 1, self.merge: 2,
-            self.mine: 14, self.cut: 6, self.fork: 4, self.lower_height: 1, self.kill: 2,
+            self.fork: 6, self.lose_all_coins: 3, self.lower_height: 1, self.mine: 50, self.cut: 10,
+            self.pay_in_turn: 10, self.pay_at_once: 60, self.pay_from_address: 5, self.merge: 2,
+            self.leave_tiny_change: 4, self.pay_alone: 4, self.pay_stopped: 1, self.pay_syncing: 1,
+            self.pay_on_two_machines: 2, self.interrupt: 1, self.interrupt_stopped: 1, self.kill: 2,
             self.move_wallet: 1, self.restore_phrase: 1,
         }  # fmt: skip
         self.set_up()
         # The fork comes first, while every wallet has old rewards to spare.
-        steps = [self.fork, *self.random.sample([it for it in weights if it != self.fork], 17)]
+        first, *rest = weights
+        steps = [first, *self.random.sample(rest, len(rest))]
         steps += self.random.choices(list(weights), list(weights.values()), k=payments)
         for number, step in enumerate(steps):
             if number >= len(weights) and self.outcomes["reported"] >= payments:
                 break
-            node = self.random.choice(self.nodes)
+            node = self.choose()
             self.log.append(f"{step.__name__} {node}")
             self.steps[step.__name__] += 1
             step(node)
-            if len(self.payments) > 150:
+            if len(self.payments) > 250:
                 self.heal()
         self.heal()
         if self.outcomes["reported"] < payments:
@@ -77,19 +79,26 @@ class Walk:
     def chain(self, node: Node) -> Chain:
         return Chain(self.ledger, node.tip())
 
-    def other(self, node: Node) -> Node:
-        return self.random.choice([it for it in self.nodes if it.wallet is not node.wallet])
+    def choose(self, besides: Node | None = None) -> Node:
+        """Favours the wallets without a passphrase, because unlocking is slow by design."""
+        nodes = [node for node in self.nodes if not besides or node.wallet is not besides.wallet]
+        return self.random.choices(nodes, [1 if it.wallet.passphrase else 6 for it in nodes])[0]
 
     def payment(self, node: Node, amount: int = 0, source: str | None = None) -> Payment:
         """Plans a payment. Its amount is unique, so that the ledger can count its arrivals."""
-        most = self.random.choices([COIN, 10 * COIN, 60 * COIN, 400 * COIN], [8, 8, 3, 1])[0]
+        most = self.random.choices([COIN, 10 * COIN, 60 * COIN, 400 * COIN], [20, 20, 5, 1])[0]
         amount = amount or self.random.randrange(most // 100, most)
         while amount in self.amounts:
             amount -= 1
         self.amounts.add(amount)
-        address = self.random.choice(self.other(node).wallet.addresses)
+        address = self.random.choice(self.choose(besides=node).wallet.addresses)
         mempool = self.ledger.read_mempool(node) if node.process else set()
         return Payment(node, address, amount, source, node.tip(), mempool)
+
+    def available_coins(self, node: Node) -> list[Coin]:
+        payment = self.payment(node)
+        payment.others = set(self.senders)
+        return checks.available_coins(payment, self.chain(node), self.senders)
 
     def send(self, *payments: Payment, interrupt_after: float | None = None) -> None:
         for payment in payments:
@@ -137,18 +146,15 @@ class Walk:
             self.send(self.payment(node))
 
     def pay_at_once(self, node: Node) -> None:
-        # Unlocking an encrypted wallet is slow by design.
         count = 2 if node.wallet.passphrase else self.random.randint(2, 16)
-        self.send(*(self.payment(payer) for payer in [node] * count + [self.other(node)]))
+        self.send(*(self.payment(payer) for payer in [node] * count + [self.choose()]))
 
     def pay_from_address(self, node: Node) -> None:
         self.send(self.payment(node, source=self.random.choice(node.wallet.addresses)))
 
     def leave_tiny_change(self, node: Node) -> None:
         """Pays a little less than the oldest coins are worth."""
-        payment = self.payment(node)
-        payment.others = set(self.senders)
-        coins = checks.available_coins(payment, self.chain(node), self.senders)
+        coins = self.available_coins(node)
         oldest = min((coin.origin for coin in coins if coin.value > COIN), default=0)
         amount = sum(coin.value for coin in coins if coin.origin <= oldest)
         self.send(self.payment(node, max(0, amount - self.random.randint(1, 545))))
@@ -160,7 +166,7 @@ class Walk:
     def pay_stopped(self, node: Node) -> None:
         self.network.stop(node)
         self.pay_in_turn(node)
-        self.network.mine(self.other(node), self.random.randint(1, 4))
+        self.network.mine(self.choose(besides=node), self.random.randint(1, 4))
         self.start(node)
 
     def pay_syncing(self, node: Node) -> None:
@@ -224,7 +230,7 @@ class Walk:
 
     def fork(self, node: Node) -> None:
         """A miner pays after finding a block, which then loses."""
-        rival = self.other(node)
+        rival = self.choose(besides=node)
         self.network.link({node: self.network.sides[rival]})
         self.network.isolate(node)
         self.mine(node)
@@ -233,9 +239,26 @@ class Walk:
         self.network.link({node: self.network.sides[rival]})
         self.check_losses(self.chain(node))
 
+    def lose_all_coins(self, node: Node) -> None:
+        """A payment needs the reward of a block that loses, and that may win after all."""
+        rival, witness = self.random.sample([it for it in self.nodes if it is not node], 2)
+        self.network.link(dict.fromkeys(self.nodes, 0))
+        self.network.isolate(rival)
+        self.mine(node)
+        self.network.isolate(witness)
+        self.send(self.payment(node, sum(coin.value for coin in self.available_coins(node))))
+        self.network.mine(rival, 2)
+        self.network.link({rival: 0})
+        if self.random.random() < 0.5:
+            self.pay_in_turn(node)
+        # The first such payment stays lost, so that even the shortest walk has a loss.
+        if self.steps["lose_all_coins"] > 1 and self.random.random() < 0.7:
+            self.network.mine(witness, 3)
+        self.network.link({witness: 0})
+
     def lower_height(self, node: Node) -> None:
         """A node pays on a slow, easy branch, which loses to a shorter one with more work."""
-        rival = self.other(node)
+        rival = self.choose(besides=node)
         self.network.link({node: self.network.sides[rival]})
         self.network.isolate(node)
         self.network.mine(rival, 8)
@@ -262,7 +285,7 @@ class Walk:
         node.use_new_directory(self.network.new_path(node.wallet))
         for name in WALLET_FILES:
             shutil.copy(old / name, node.path)
-        self.network.sides[node] = self.network.sides[self.other(node)]
+        self.network.sides[node] = self.network.sides[self.choose(besides=node)]
         self.start(node)
 
     def restore_phrase(self, node: Node) -> None:
@@ -271,7 +294,8 @@ class Walk:
 
     def check_losses(self, chain: Chain) -> None:
         for payment in self.payments:
-            checks.check_safest_coins(chain, payment, self.senders)
+            if payment.txid and chain.lacks_reward(payment.txid):
+                checks.check_loss(self.ledger, payment, self.senders)
 
     def mine_until_no(self, errors: Callable[[Chain], list[str]]) -> Chain:
         """Lets the nodes confirm what they have, without submitting any transaction again."""
@@ -287,11 +311,12 @@ class Walk:
 
     def undecided(self, chain: Chain) -> list[str]:
         self.check_losses(chain)
-        return [
-            f"{txid} of {node} is valid, but does not confirm"
-            for txid, node in self.senders.items()
-            if txid not in chain.heights and not chain.excludes(txid)
-        ]
+        txids = {txid for node in self.network.sides for txid in node.rpc("getrawmempool")}
+        # A wallet may have abandoned a transaction while a reorg had erased its coins. It then must
+        # call it lost. No reorg can have erased the coins of the last healed chain.
+        safe = (txid for txid in self.senders if self.healed.origin(txid) < math.inf)
+        txids |= {txid for txid in safe if txid not in chain.heights and not chain.excludes(txid)}
+        return [f"{txid} is valid, but does not confirm" for txid in txids]
 
     def history_errors(self, chain: Chain) -> list[str]:
         for payment in self.payments:
@@ -307,9 +332,14 @@ class Walk:
         chain = self.mine_until_no(lambda it: self.undecided(it) or self.history_errors(it))
         for txid in self.senders:
             checks.check_conflict(chain, self.healed, txid, self.senders)
-        for txid in (payment.txid for payment in self.payments if payment.txid):
-            loss = "lost without safer coins" if chain.lacks_reward(txid) else "lost by conflict"
-            self.outcomes["arrived" if txid in chain.heights else loss] += 1
+        for payment in (payment for payment in self.payments if payment.txid):
+            if payment.txid in chain.heights:
+                self.outcomes["arrived"] += 1
+            elif chain.conflicts(payment.txid) and not chain.lacks_reward(payment.txid):
+                self.outcomes["lost by conflict"] += 1
+            else:
+                checks.check_loss(self.ledger, payment, self.senders)
+                self.outcomes["lost without safer coins"] += 1
         for node in self.network.sides:
             checks.check_balance(chain, node)
         if self.twin:
