@@ -102,7 +102,8 @@ pub(crate) fn with_passphrase_hint(error: CliError, passphrase: &str) -> CliErro
         }
         _ => "",
     };
-    error.map_message(|text| text + hint)
+    // Bitcoin Core's message has its own prefix.
+    error.map_message(|text| format!("{}{hint}", text.trim_start_matches("Error: ")))
 }
 
 /// Generates an address for the selected network. Only the wallet's first address on a network

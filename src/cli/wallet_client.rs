@@ -122,7 +122,11 @@ impl<'a> WalletClient<'a> {
                  start it again",
                 self.context.command("stop")
             )),
-            _ => rpc_failure(error),
+            // The methods name their own parameters, and Bitcoin Core's options.
+            _ => rpc_failure(error).map_message(|text| {
+                let text = text.replace("fee_rate", "the fee rate");
+                text.replace("-maxtxfee, maxfeerate", "--max-tx-fee")
+            }),
         }
     }
 
@@ -231,8 +235,8 @@ impl<'a> WalletClient<'a> {
         warnings: &mut Vec<String>,
     ) -> Option<BlockHash> {
         let Service::InProcess(wallets) = &self.service else {
-            let alone = "no peer is connected, so no other node has this transaction yet; the node \
-                         delivers it once a peer connects";
+            let alone = "no peer is connected, so no other node has this transaction yet; the \
+                         node delivers it once a peer connects";
             warnings.extend(self.is_cut_off().then(|| alone.to_owned()));
             return None;
         };
@@ -245,8 +249,9 @@ impl<'a> WalletClient<'a> {
                 "the transaction is made, but no block has it ({error}); `{up}` delivers it"
             )),
             Ok(_) if self.is_cut_off() => warnings.push(format!(
-                "no node is running, so no other node has this transaction yet; `{up}` delivers it. \
-                 Its block and that block's reward are lost if the network has mined more meanwhile"
+                "no node is running, so no other node has this transaction yet; `{up}` delivers \
+                 it. Its block and that block's reward are lost if the network has mined more \
+                 meanwhile"
             )),
             Ok(_) => {}
         }

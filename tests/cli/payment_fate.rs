@@ -72,7 +72,8 @@ fn wallet_commands_say_what_their_user_needs() {
     run(&datadir, "mine 2").ok();
     let node = datadir.up(&["--no-mine"]);
     let sent = run(&datadir, &pay("57"));
-    assert_eq!(sent.stderr, "", "this network has never had a peer");
+    assert!(sent.stderr.contains("the recent block 2;"), "{sent:?}");
+    assert!(!sent.stderr.contains("no other node"), "{sent:?}");
     let reason = |more: &str| {
         let refused = run(&datadir, &pay(more));
         assert_eq!(
@@ -177,6 +178,7 @@ fn wait_ends_with_the_confirmations_the_loss_or_a_signal() {
     waiting.signal("-TERM");
     assert_eq!(waiting.wait(), None);
     assert!(read(&datadir, "out").starts_with("Success!\n"));
+    assert!(read(&datadir, "err").contains("the wait was interrupted"));
 
     let mut waiting = start(&datadir, &pay("3 --wait --json"));
     wait_for_mempool(&datadir, 2);
@@ -196,6 +198,25 @@ fn wait_ends_with_the_confirmations_the_loss_or_a_signal() {
     run(&datadir, "mine 1").ok();
     let lost = result()["txid"].as_str().unwrap().to_owned();
     assert!(run(&datadir, &pay("3")).stderr.contains(&lost));
+}
+
+#[test]
+fn wait_follows_a_fee_bump() {
+    let datadir = easy_network();
+    run(&datadir, "create-wallet").ok();
+    let _node = datadir.up(&["--no-mine"]);
+    let early = run(&datadir, "get-balance");
+    assert!(early.stderr.contains("no blocks yet"), "{early:?}");
+    run(&datadir, "mine 1").ok();
+    let mut waiting = start(&datadir, &pay("1 --wait"));
+    wait_for_mempool(&datadir, 1);
+    let first = json(&datadir, "rpc getrawmempool")[0].take();
+    let bump = format!("rpc bumpfee {}", first.as_str().unwrap());
+    let bump = json(&datadir, &bump)["txid"].take();
+    run(&datadir, "mine 1").ok();
+    assert_eq!(waiting.wait(), Some(0));
+    let receipt = format!("Success!\n{}\n", bump.as_str().unwrap());
+    assert_eq!(read(&datadir, "out"), receipt);
 }
 
 #[test]

@@ -12,13 +12,10 @@ fn is_hash(text: &str) -> bool {
 fn pay_50_of_50(datadir: &DataDir, from: &str, to: &str) -> String {
     let send = |amount| datadir.run(&["send", "--from", from, "--to", to, "--amount", amount]);
     let too_much = send("51");
+    let reason = format!("The payment needs 51, but '{from}' can send 50.\n");
     assert_eq!(
-        (
-            too_much.status,
-            too_much.stdout.as_str(),
-            too_much.stderr.as_str()
-        ),
-        (1, "Not enough funds!\n", "")
+        (too_much.status, too_much.stdout.as_str(), too_much.stderr),
+        (1, "Not enough funds!\n", reason)
     );
     let sent = send("50").ok();
     let (first, txid) = sent.split_once('\n').expect("two lines");
@@ -146,6 +143,7 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
         format!("Balance of '{first}': 150\n{immature}")
     );
     let refused = regtest(&["send", "--from", &first, "--to", &first, "--amount", "1"]);
+    let needs = format!("The payment needs 1, but '{first}' can send 0.");
     assert_eq!(
         (
             refused.status,
@@ -155,7 +153,7 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
         (
             1,
             "Not enough funds!\n",
-            format!("Balance of '{first}': {immature}.\n").as_str()
+            format!("{needs}\nBalance of '{first}': {immature}.\n").as_str()
         )
     );
 

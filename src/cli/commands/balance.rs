@@ -42,7 +42,6 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
         }
         None => wallet.balance(address)?,
     };
-    let lag = download::lag(&chain);
     context.out.show(
         || {
             json!({
@@ -55,7 +54,7 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
                 "reserved": coins(funds.reserved.0),
                 "locked": coins(funds.locked.0),
                 "available": coins(funds.available.0),
-                "partial": lag.is_some(),
+                "partial": download::lag(&chain).is_some(),
             })
         },
         || {
@@ -77,14 +76,8 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
     if let Some(remedy) = reserved_remedy(context, &funds) {
         out.note(format_args!("note: {remedy}"));
     }
-    if let Some(lag) = lag {
-        out.note(format_args!("note: this balance is partial, because {lag}"));
-    } else if !wallet.has_node() && wallet.is_cut_off() {
-        out.note(format_args!(
-            "note: no node is running, so this is the balance at the stored block {}; the network may \
-             have replaced the latest blocks and their rewards",
-            chain.blocks
-        ));
+    if let Some(caveat) = download::caveat(&wallet, &chain) {
+        out.note(format_args!("note: this balance {caveat}"));
     }
     Ok(())
 }

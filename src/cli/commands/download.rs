@@ -36,6 +36,25 @@ pub(super) fn lag(chain: &GetBlockchainInfo) -> Option<String> {
         })
 }
 
+/// Says why what the wallet shows may differ from what the network knows, as the end of a sentence.
+pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Option<String> {
+    if let Some(lag) = lag(chain) {
+        Some(format!("is partial, because {lag}"))
+    } else if wallet.is_cut_off() {
+        let missing = match wallet.has_node() {
+            true => "no peer is connected",
+            false => "no node is running",
+        };
+        Some(format!(
+            "is as of block {}; {missing}, and the network may have added or replaced blocks",
+            chain.blocks
+        ))
+    } else {
+        let is_new = wallet.has_node() && chain.blocks == 0;
+        is_new.then(|| "may be partial, because the node has no blocks yet".to_owned())
+    }
+}
+
 const fn is_far_behind(chain: &GetBlockchainInfo) -> bool {
     chain.headers.saturating_sub(chain.blocks) > MAX_MISSING_BLOCKS
 }
@@ -48,8 +67,7 @@ pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult {
     let (mut target, mut last_progress, mut bar) = (chain.headers, Instant::now(), None);
     let give_up = |chain: &GetBlockchainInfo, why: String| {
         let lag = lag(chain).unwrap_or_default();
-        let text =
-            format!("nothing was sent: {lag}, and a later block may spend your coins; {why}");
+        let text = format!("{lag}, and a later block may spend your coins; {why}");
         Err(CliError::Failure(text))
     };
     if !wallet.has_node() {

@@ -17,10 +17,10 @@ use crate::cli::wallet_client::WalletClient;
 pub(super) fn run(context: &Context, limit: usize) -> CliResult {
     wallet_access::check_exists(context)?;
     let wallet = WalletClient::connect(context)?;
-    let lag = download::lag(&wallet.chain()?);
+    let chain = wallet.chain()?;
     let mut result: Value = wallet.query("listpayments", json!([limit]))?;
     if context.out.is_json() {
-        result["partial"] = json!(lag.is_some());
+        result["partial"] = json!(download::lag(&chain).is_some());
         return context.out.json(&result);
     }
     let ListPayments {
@@ -50,14 +50,9 @@ pub(super) fn run(context: &Context, limit: usize) -> CliResult {
              branch wins after all",
         );
     }
-    if let Some(lag) = lag {
-        context
-            .out
-            .note(format_args!("note: this history is partial, because {lag}"));
-    } else if !wallet.has_node() && wallet.is_cut_off() {
-        context
-            .out
-            .note("note: no node is running, so these are the states in the stored chain");
+    if let Some(caveat) = download::caveat(&wallet, &chain) {
+        let out = context.out;
+        out.note(format_args!("note: this history {caveat}"));
     }
     Ok(())
 }
@@ -86,7 +81,7 @@ fn describe(payment: &PaymentEntry, now: u64) -> String {
         PaymentState::Confirmed => count(payment.confirmations, "confirmation"),
         PaymentState::Pending => "pending, until a block confirms it".to_owned(),
         PaymentState::Waiting => format!("waiting, because {reason}"),
-        PaymentState::Dropped => format!("dropped: {reason}"),
+        PaymentState::Dropped => format!("dropped: {reason}; only its sender can send it again"),
         PaymentState::Replaced => format!("replaced: {reason}"),
         PaymentState::Lost => format!("LOST, because {reason}"),
     };

@@ -47,21 +47,9 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     let to = context.address("--to", &args.to)?;
     let keys = wallet_access::open(context)?;
     wallet_access::check_owned(context, &keys, "--from", from)?;
-    let mut wallet = WalletClient::connect(context)?;
-    if !wallet.has_node()
-        && args
-            .wait
-            .is_some_and(|it| it.get() > 1 || wallet.is_cut_off())
-    {
-        return Err(CliError::Failure(format!(
-            "nothing was sent: --wait needs a running node; start one with `{}`",
-            context.command("up")
-        )));
-    }
-    wallet.load()?;
-    download::wait(context, &wallet)?;
     // This comes before the prompt for a passphrase, and a long first load can still be interrupted.
-    let funds = wallet.balance(from)?;
+    let (mut wallet, funds) = prepare(context, args, from)
+        .map_err(|error| error.map_message(|text| format!("nothing was sent: {text}")))?;
     if funds.available.0 < args.amount {
         return not_enough_funds(
             context,
@@ -86,6 +74,26 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
         interrupts.allow();
     }
     shown
+}
+
+/// Loads the wallet, waits for the chain, and returns what `from` can pay with.
+fn prepare<'a>(
+    context: &'a Context,
+    args: &SendArgs,
+    from: Option<Address>,
+) -> CliResult<(WalletClient<'a>, GetWalletBalance)> {
+    let wallet = WalletClient::connect(context)?;
+    let needs_node = |wanted: NonZeroU32| wanted.get() > 1 || wallet.is_cut_off();
+    if !wallet.has_node() && args.wait.is_some_and(needs_node) {
+        return Err(CliError::Failure(format!(
+            "--wait needs a running node; start one with `{}`",
+            context.command("up")
+        )));
+    }
+    wallet.load()?;
+    download::wait(context, &wallet)?;
+    let funds = wallet.balance(from)?;
+    Ok((wallet, funds))
 }
 
 fn pay(
@@ -123,12 +131,16 @@ fn pay(
         )
     });
     let mut warnings: Vec<String> = repeats.collect();
-    let has_forks = |_: &u32| wallet.has_peer() || wallet.is_cut_off();
-    warnings.extend(sent.shallow_origin.filter(has_forks).map(|height| format!(
-        "the wallet has too few older coins, so this payment is lost if a fork replaces the recent \
-         block {height}; `{}` shows its state",
-        context.wallet_command("wallet history")
-    )));
+    // A node without peers may meet some at any time.
+    let has_forks = |_: &u32| wallet.has_node() || wallet.is_cut_off();
+    warnings.extend(sent.shallow_origin.filter(has_forks).map(|height| {
+        format!(
+            "{} has too few older coins, so this payment is lost if a fork replaces the recent \
+             block {height}; `{}` shows its state",
+            balance::owner(from),
+            context.wallet_command("wallet history")
+        )
+    }));
     let payout = || from.map_or_else(|| wallet_access::payout(context), |it| Ok(it.pubkey_hash()));
     Ok(Receipt {
         txid: sent.txid,
@@ -153,20 +165,28 @@ fn wait<'a>(
     receipt: &mut Receipt,
     wanted: NonZeroU32,
 ) -> CliResult {
-    let (mut txid, out) = (receipt.txid, context.out);
+    let out = context.out;
     if wallet.has_node() {
         let wanted = count(wanted, "confirmation");
         out.note(format_args!(
-            "Sent {txid}. Waiting for {wanted}; Ctrl-C ends the wait, but not the payment."
+            "Sent {}. Waiting for {wanted}; Ctrl-C ends the wait, but not the payment.",
+            receipt.txid
         ));
     }
-    let (bar, mut is_reachable) = (progress::count("confirmations"), true);
+    let (bar, mut is_reachable) = (progress::count("confirmation(s)"), true);
     while !interrupts.is_pending() {
+        let txid = receipt.txid;
         match wallet.query::<PaymentEntry>("getpayment", json!([txid])) {
             Ok(payment) => {
                 is_reachable = true;
                 bar.set_position(payment.confirmations.into());
-                txid = payment.replaced_by.unwrap_or(txid);
+                if let Some(bump) = payment.replaced_by {
+                    bar.suspend(|| out.note(format_args!("note: {bump} has replaced {txid}")));
+                    receipt.txid = bump;
+                }
+                if let Some(fee) = payment.fee.filter(|_| wallet.has_node()) {
+                    receipt.fee = json!(fee);
+                }
                 let payment = receipt.state.insert(payment);
                 if payment.state == PaymentState::Lost {
                     let reason = payment.reason.as_deref().unwrap_or_default();
@@ -175,12 +195,12 @@ fn wait<'a>(
                     )));
                 }
                 if payment.confirmations >= wanted.get() {
-                    break;
+                    return Ok(());
                 }
             }
             Err(error) if wallet.has_node() && !context.is_ephemeral() => {
                 if std::mem::take(&mut is_reachable) {
-                    bar.suspend(|| out.note(format_args!("note: still waiting, although {error}")));
+                    bar.suspend(|| out.note(format_args!("note: waiting for the node: {error}")));
                 }
                 if let Ok(client) = Client::find(context.network().path()) {
                     wallet = WalletClient::of_node(context, client);
@@ -197,6 +217,13 @@ fn wait<'a>(
         }
         sleep(POLL_INTERVAL);
     }
+    let text = format!(
+        "the wait was interrupted, so the payment is made, but may not be confirmed; `{}` shows \
+         its state",
+        context.wallet_command("wallet history")
+    );
+    bar.suspend(|| out.note(format_args!("warning: {text}")));
+    receipt.warnings.push(text);
     Ok(())
 }
 
@@ -263,11 +290,16 @@ fn shortfall(
         lines.push("A payment to you can be spent once a block has confirmed it.".to_owned());
     }
     lines.extend(balance::reserved_remedy(context, funds));
+    let caveat = download::caveat(wallet, &wallet.chain()?);
+    lines.extend(caveat.map(|it| format!("This balance {it}.")));
     if from.is_some() {
         let all = wallet.balance(None)?.available.0;
-        lines.extend((all > available).then(|| format!(
-            "The whole wallet can send {all}, because its other addresses have coins too; leave out --from to use them."
-        )));
+        if all > available {
+            lines.push(format!(
+                "The whole wallet can send {all}, because its other addresses have coins too; \
+                 leave out --from to use them."
+            ));
+        }
     }
     Ok(lines.join("\n"))
 }

@@ -220,10 +220,11 @@ impl LossLog {
             let (txid, amount) = (tx.txid, total(&tx.payees));
             log::warn!(wallet, %txid, "your payment of {amount} is lost: {reason}");
         }
-        if let more @ 1.. = lost.len().saturating_sub(MAX_LOGGED) {
+        if lost.len() > MAX_LOGGED {
+            let all = lost.len();
             log::warn!(
                 wallet,
-                "{more} more of your payments are lost; the command `wallet history` lists them"
+                "{all} of your payments are lost; the command `wallet history` lists them"
             );
         }
     }

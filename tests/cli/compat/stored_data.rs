@@ -104,7 +104,9 @@ fn released_scenario_files_pass_in_the_simulator() {
 fn run_scenarios(directory: &str, flags: &[&str]) {
     for datadir in extract_archives_with(directory) {
         let entries = fs::read_dir(datadir.file(directory)).unwrap();
-        let files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+        let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+        // The other files are tables that the scenarios read.
+        files.retain(|file| file.extension().is_some_and(|it| it == "toml"));
         assert!(!files.is_empty());
         for file in files {
             let out = file.with_extension("results");
