@@ -11,6 +11,7 @@ use super::{TxStatus, TxStore, WalletBalances};
 pub(crate) struct NaiveWallet {
     /// Every transaction that ever concerned the wallet.
     pub(crate) known: BTreeMap<Txid, Transaction>,
+    /// Includes the rewards whose blocks the wallet saw being disconnected.
     pub(crate) abandoned: BTreeSet<Txid>,
     /// The wallet's outputs in `known`, with their values in satoshis.
     outputs: BTreeMap<OutPoint, u64>,
@@ -25,6 +26,11 @@ fn inputs(tx: &Transaction) -> Vec<OutPoint> {
 }
 
 impl NaiveWallet {
+    /// Starts on another chain without a reorg, as after a move to a new node.
+    pub(crate) fn forget_chain(&mut self) {
+        self.live.clear();
+    }
+
     /// Looks at the chain, from height 1, and at the mempool, which lists parents first.
     pub(crate) fn observe(
         &mut self,
@@ -32,7 +38,10 @@ impl NaiveWallet {
         pool: &[Transaction],
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        self.live.clear();
+        // `see` takes those out again that are still in the chain.
+        let is_reward = |txid: &Txid| self.known.get(txid).is_some_and(Transaction::is_coinbase);
+        let before = self.live.drain(..).map(|it| it.0);
+        self.abandoned.extend(before.filter(is_reward));
         self.height = 0;
         for block in blocks {
             self.height += 1;
@@ -95,7 +104,7 @@ impl NaiveWallet {
     }
 
     fn inherits_abandonment(&self, txid: &Txid) -> bool {
-        let is_dead = |it: &Txid| self.abandoned.contains(it) || self.known[it].is_coinbase();
+        let is_dead = |it: &Txid| self.abandoned.contains(it);
         !is_dead(txid) && self.dead_lineage(*txid).iter().any(is_dead)
     }
 
@@ -113,13 +122,12 @@ impl NaiveWallet {
             .live
             .iter()
             .find(|it| it.1.iter().any(|point| needed.contains(point)));
+        let lacks_reward = lineage.iter().any(|it| self.known[it].is_coinbase());
         match rival.map(|it| it.2) {
             Some(TxStatus::Block { hash, height, .. }) => TxStatus::Conflicted {
                 with: Some((hash, height)),
             },
-            _ if self.abandoned.contains(txid) || self.known[txid].is_coinbase() => {
-                TxStatus::Abandoned
-            }
+            _ if self.abandoned.contains(txid) || lacks_reward => TxStatus::Abandoned,
             Some(_) => TxStatus::Conflicted { with: None },
             None => TxStatus::Sent,
         }

@@ -205,8 +205,8 @@ fn sample(schema: &Value, pointer: &str, keys: &mut Vec<String>) -> Value {
     }
 }
 
-/// The keys that the node always sends, but that release a6c1b13 or 538b58e lacks.
-const NEWER_KEYS: [&str; 18] = [
+/// The keys that the node always sends, but that an earlier release lacks.
+const NEWER_KEYS: [&str; 19] = [
     "getbalances/mine/nonmempool",
     "getblock/coinbase_tx",
     "getmempoolinfo/maxdatacarriersize",
@@ -225,6 +225,7 @@ const NEWER_KEYS: [&str; 18] = [
     "getpeerinfo/0/presynced_headers",
     "reorg/dropped_hex",
     "reorg/unconfirmed",
+    "sendfrom/earlier",
 ];
 
 #[test]

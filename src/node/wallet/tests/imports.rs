@@ -7,7 +7,7 @@ use quarry_core::keys::SecretKey;
 
 use super::*;
 use crate::wallet::{
-    AddressRanges, Branch, Descriptor, GAP_LIMIT, Import, MAX_IMPORT_RANGE, WalletError,
+    AddressRanges, Branch, Descriptor, GAP_LIMIT, Import, LOOKAHEAD, MAX_IMPORT_RANGE, WalletError,
 };
 
 const TPRV: &str = "tprv8ZgxMBicQKsPd7Uf69XL1XwhmjHopUGep8GuEiJDZmbQz6o58LninorQAfcKZWARbtRtfnLcJ5MQ2AtHcQJCCRUcMRvmDUjyEmNUWwx8UbK";
@@ -262,10 +262,10 @@ fn payment_to_lookahead_reveals_addresses() {
         2 * usize::try_from(GAP_LIMIT).expect("small")
     );
     assert!(lookahead.contains(&made[20]) && !lookahead.contains(&made[21]));
-    assert!(
-        !copy.mark_used(COIN_TYPE, &[made[30]]).expect("written"),
-        "beyond the gap"
-    );
+    let account = all.file.account(COIN_TYPE).expect("an account");
+    let far = account.hashes_in(Branch::External, LOOKAHEAD + 1..LOOKAHEAD + 2);
+    let is_revealed = copy.mark_used(COIN_TYPE, &far.expect("derived"));
+    assert!(!is_revealed.expect("written"), "beyond the lookahead");
     let before = copy.address_ranges(COIN_TYPE);
     assert!(copy.mark_used(COIN_TYPE, &[made[5]]).expect("written"));
     assert_eq!(copy.lookahead_since(COIN_TYPE, &before), made[21..=25]);

@@ -133,6 +133,7 @@ impl World {
             }
         }
         self.node = node;
+        self.naive.forget_chain();
     }
 
     fn step(&mut self) {
@@ -157,7 +158,9 @@ impl World {
             }
             7..=8 => {
                 let address = self.node.context.address(key_hash(THEIRS));
-                self.node.request("sendtoaddress", json!([address, 30]));
+                // An equal amount would repeat, and so abandon, a lost payment.
+                let amount = format!("30.{:08}", self.fee);
+                self.node.request("sendtoaddress", json!([address, amount]));
             }
             9 => {
                 let txid = pool.last().map_or(txid, Transaction::txid);

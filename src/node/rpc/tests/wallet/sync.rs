@@ -14,7 +14,7 @@ use crate::chain::testing::{coinbase_coin, key, pay};
 use crate::events::{ChainEvent, Event};
 use crate::rpc::sync_wallets;
 use crate::rpc::tests::Node;
-use crate::wallet::Wallet;
+use crate::wallet::{LOOKAHEAD, Wallet};
 
 /// How long each of two branches stays active: enough to look up a wallet's blocks, but not to read
 /// them all.
@@ -353,7 +353,7 @@ fn unconfirmed_change_is_found_without_the_journal() {
     let mut asked = 0;
     let found = large.discover(1, |_| {
         asked += 1;
-        (21..=2_020).contains(&asked)
+        (LOOKAHEAD + 1..=LOOKAHEAD + 2_000).contains(&asked)
     });
     assert_eq!(found.expect("writable directory"), 2_000);
     let new: Vec<_> = (0..30)

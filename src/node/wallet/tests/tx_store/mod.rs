@@ -461,6 +461,7 @@ proptest! {
                     model.blocks.truncate(pick % (model.blocks.len() + 1));
                     model.pool.clear();
                     model.restart();
+                    naive.forget_chain();
                 }
                 21 => model.return_to_stale_chain(),
                 10 => {
