@@ -41,7 +41,7 @@ pub(crate) struct WalletClient<'a> {
 }
 
 enum Service {
-    Node(Client),
+    Node(Box<Client>),
     InProcess(Box<OfflineWallets>),
 }
 
@@ -61,7 +61,7 @@ impl<'a> WalletClient<'a> {
 
     pub(crate) fn of_node(context: &'a Context, client: Client) -> Self {
         let name = context.named_wallet().unwrap_or_default();
-        Self::new(context, Service::Node(client.for_wallet(name)))
+        Self::new(context, Service::Node(Box::new(client.for_wallet(name))))
     }
 
     const fn new(context: &'a Context, service: Service) -> Self {
