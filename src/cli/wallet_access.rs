@@ -53,7 +53,7 @@ pub(crate) fn open_or_create(context: &Context) -> CliResult<Wallet> {
     }
 }
 
-/// Tells the owner of a new wallet about its recovery phrase, without showing the words.
+/// Prints a note on the recovery phrase of a new wallet, without the words.
 pub(crate) fn note_recovery_phrase(context: &Context) {
     if !context.is_ephemeral() {
         context.out.note(format_args!(

@@ -206,7 +206,7 @@ fn wait_follows_a_fee_bump() {
     run(&datadir, "create-wallet").ok();
     let _node = datadir.up(&["--no-mine"]);
     let early = run(&datadir, "get-balance");
-    assert!(early.stderr.contains("no blocks yet"), "{early:?}");
+    assert!(early.stderr.contains("no peer yet"), "{early:?}");
     run(&datadir, "mine 1").ok();
     let mut waiting = start(&datadir, &pay("1 --wait"));
     wait_for_mempool(&datadir, 1);
@@ -220,7 +220,7 @@ fn wait_follows_a_fee_bump() {
 }
 
 #[test]
-fn loser_of_two_machines_with_one_phrase_is_told() {
+fn loser_of_two_machines_with_one_phrase_reports_the_loss() {
     let (winner, loser) = (easy_network(), easy_network());
     run(&winner, "mine 1").ok();
     let phrase = run(&winner, "wallet phrase").ok();

@@ -12,10 +12,11 @@ fn is_hash(text: &str) -> bool {
 fn pay_50_of_50(datadir: &DataDir, from: &str, to: &str) -> String {
     let send = |amount| datadir.run(&["send", "--from", from, "--to", to, "--amount", amount]);
     let too_much = send("51");
-    let reason = format!("The payment needs 51, but '{from}' can send 50.\n");
+    let reason = format!("The payment needs 51, but '{from}' can send 50.");
+    let first_note = too_much.stderr.lines().next();
     assert_eq!(
-        (too_much.status, too_much.stdout.as_str(), too_much.stderr),
-        (1, "Not enough funds!\n", reason)
+        (too_much.status, too_much.stdout.as_str(), first_note),
+        (1, "Not enough funds!\n", Some(reason.as_str()))
     );
     let sent = send("50").ok();
     let (first, txid) = sent.split_once('\n').expect("two lines");

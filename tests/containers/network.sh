@@ -138,7 +138,7 @@ folder_of_late_name() {
 }
 
 # Each payment is confirmed, as every node sees it, and its receiver's wallet has got it. The address's balance would not
-# tell: the receiver may have paid with just that coin.
+# show it: the receiver may have paid with just that coin.
 payments_confirmed() {
     local i next witness confirmed='"confirmations": *[1-9]'
     for ((i = 1; i <= nodes; i++)); do

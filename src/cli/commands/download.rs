@@ -50,8 +50,9 @@ pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Op
             chain.blocks
         ))
     } else {
-        let is_new = wallet.has_node() && chain.blocks == 0;
-        is_new.then(|| "may be partial, because the node has no blocks yet".to_owned())
+        let is_new = wallet.has_node() && chain.blocks == 0 && !wallet.has_peer();
+        let text = "may be partial, because the node has only the genesis block, and no peer yet";
+        is_new.then(|| text.to_owned())
     }
 }
 

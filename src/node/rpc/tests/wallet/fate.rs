@@ -156,7 +156,7 @@ fn moved_wallet_delivers_its_payment_once_the_chain_has_its_reward() {
 }
 
 #[test]
-fn wallet_balance_tells_reserved_and_locked_coins_from_spendable_ones() {
+fn wallet_balance_separates_reserved_locked_and_spendable_coins() {
     let node = Node::like_dev();
     let address = node.mine_to_wallet("", 4);
     let later = json!({ "outputs": { EXTERNAL: 1 }, "options": { "locktime": 100 } });
