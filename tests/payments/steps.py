@@ -216,7 +216,17 @@ class Walk:
         if self.random.random() < 0.3:
             self.network.stop(node)
         limit = f"--up-to={self.random.choice([1, 10, 100])}"
-        for txid in node.json("wallet", "consolidate", limit)["txids"]:
+        try:
+            txids = node.json("wallet", "consolidate", limit)["txids"]
+        except Failure as error:
+            # The payment of the wallet's other copy may arrive while this one signs.
+            has_twin = self.twin and self.twin.wallet is node.wallet
+            if not (has_twin and "has just spent the same coins" in str(error)):
+                raise
+            history = node.json("wallet", "history", "--count=1000000")["payments"]
+            new = (it for it in history if it["txid"] not in self.ledger.transactions)
+            txids = [it["txid"] for it in new if it["direction"] == "internal"]
+        for txid in txids:
             self.log.append(f"  {node} merges coins ({txid})")
             self.record(node, txid)
         if not node.process:
