@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from harness import load, new_context
+from harness import load, new_context, wait_until
 from playwright.sync_api import expect
 
 READ_TREE = """(blocks) => blocks
@@ -98,12 +98,13 @@ def test_saved_run_shows_the_same_tree_as_the_live_page(page, start_lab, open_of
     expect(saved.locator("#topology .side")).to_have_count(0)
 
 
-def test_saved_names_and_labels_stay_text(quarry, start_lab, open_offline, tmp_path):
+def test_saved_names_and_labels_stay_text(quarry, start_lab, open_offline, page, tmp_path):
     hostile = "</script><!--<img src=x>"
     scenario = tmp_path / "hostile.toml"
     scenario.write_text(f"[[step]]\ntitle = {json.dumps(hostile)}\ntext = 'Text.'\n")
     lab = start_lab("--scenario", scenario)
-    assert lab.status["ready"]
+    # The first step starts only after the lab is ready.
+    wait_until(page, lambda: lab.events("caption"))
     quarry.run("network", "save", tmp_path / "run.html")
     expect(open_offline(tmp_path / "run.html").locator("#lesson h2")).to_have_text(hostile)
 
