@@ -19,6 +19,8 @@ services:
       - QUARRY_DATADIR=/home/quarry/node
       # The explorer is read-only; from the host it is reached through the port below.
       - QUARRY_EXPLORER_LISTEN=0.0.0.0:7669
+      # Docker chooses that port, so the node prints how to find it instead of a URL.
+      - QUARRY_PUBLISHED_PORT=0
       # For the lab, which has a password. The port is not published.
       - QUARRY_RPC_LISTEN=0.0.0.0:7668
       # dev, regtest or the path of a spec file inside the container, such as /etc/quarry/lab.toml, when set.
@@ -41,7 +43,7 @@ services:
     restart: unless-stopped
     stop_grace_period: 30s
 
-  # The dashboard, and the controller that links the nodes and paces their miners. `--scale lab=0` leaves it out.
+  # The dashboard, and the controller that paces the miners and makes partitions. `--scale lab=0` leaves it out.
   lab:
     image: ${QUARRY_IMAGE:-quarry}
     # The node service builds it.
@@ -53,6 +55,7 @@ services:
       - QUARRY_CHAIN
       - QUARRY_DATADIR=/home/quarry/lab
       - QUARRY_DASHBOARD_LISTEN=0.0.0.0:7660
+      - QUARRY_PUBLISHED_PORT=${QUARRY_DASHBOARD_PORT:-0}
       - QUARRY_RPC_USER=lab
       - QUARRY_RPC_PASSWORD_FILE=/data/credentials/rpc-password
     # The credentials, and any chain spec that another compose file mounts into the nodes.

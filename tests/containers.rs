@@ -54,6 +54,12 @@ fn attached_lab_partitions_and_heals_five_containers() {
     run_script("tests/containers/lab.sh");
 }
 
+/// Uses plain Compose to scale a young network, add other containers, and kill the lab.
+#[test]
+fn compose_network_keeps_its_chain_and_stays_open() {
+    run_script("tests/containers/open.sh");
+}
+
 /// Runs the `docker run` command that docs/containers.md gives to users of macOS and Windows.
 #[test]
 fn documented_docker_run_serves_the_whole_lab() {

@@ -72,10 +72,10 @@ nodeSelector: {}
 tolerations: []
 affinity: {}
 
-# Runs `quarry network attach`, which links the nodes, paces their miners and serves the dashboard.
+# Runs `quarry network attach`, which paces the miners, makes partitions and serves the dashboard.
 dashboard:
   enabled: true
-  # mesh, ring, line, star or random:DEGREE. The default is mesh, and random:8 above 16 nodes.
+  # mesh, ring, line, star or random:DEGREE. By default, the nodes choose their peers.
   topology: ""
   # More flags, such as ["--latency=100ms", "--traffic=1"].
   args: []

@@ -24,6 +24,7 @@ mod detach;
 mod error;
 mod foreground;
 mod interrupts;
+mod published;
 mod term;
 mod wallet_access;
 mod wallet_client;

@@ -133,13 +133,16 @@ test_deleted_pod() {
 }
 
 test_scaling() {
-    local before addresses
+    local before addresses height block
+    height=$(($(node 1 rpc getblockcount) - 2))
+    block=$(node 1 rpc getblockhash $height)
     before=$(secrets && pod_ids)
     addresses=$(node 5 list-addresses)
     check "scales to eight" upgrade --set nodes=8
     wait_for "eight pods are ready" rolled_out quarry 8
     wait_for "the dashboard shows eight nodes" dashboard_shows 8
     keep_mining 8
+    check "the new pods have adopted the chain" test "$(node 8 rpc getblockhash $height)" = "$block"
     check "the credentials, the key and the earlier pods are unchanged" \
         test "$(secrets && pod_ids)" = "$before"
 

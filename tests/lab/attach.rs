@@ -129,10 +129,15 @@ fn cut_forks_attached_nodes_and_heal_reorganises_them() {
     assert_eq!(lab.column("name"), json!(["pod-0", "pod-1", "pod-2"]));
     assert_eq!(lab.column("peers"), json!([[2, 3], [1, 3], [1, 2]]));
     assert_eq!(lab.column("clock_offset"), json!([0.0, 0.0, 0.0]));
+    assert_eq!(hosts[0].rpc("getallowedpeers"), Value::Null);
     assert_eq!(lab.ok("cut 1,pod-1"), "cut: nodes 1-2 | 3");
     lab.ok("mine 1");
     lab.ok("mine 3 2");
-    wait_for(&lab, "height", json!([1, 1, 2]));
+    lab.ok("wait");
+    assert_eq!(
+        hosts.each_ref().map(|host| host.rpc("getblockcount")),
+        [1, 1, 2]
+    );
     let winner = hosts[2].rpc("getbestblockhash");
     lab.ok("heal");
     wait_for(&lab, "tip", json!([winner, winner, winner]));
@@ -143,6 +148,14 @@ fn cut_forks_attached_nodes_and_heal_reorganises_them() {
     );
     reorgs.sort_unstable();
     assert_eq!(reorgs, [Some(1), Some(2)]);
+    assert_eq!(hosts[0].rpc("getallowedpeers"), Value::Null);
+
+    hosts[1]
+        .datadir
+        .run(&["rpc", "invalidateblock", winner.as_str().unwrap()])
+        .ok();
+    lab.run("wait --timeout 100ms")
+        .fails(1, &["node 2 has tip", "at height 1, but node 1"]);
 
     for action in [
         "add",
@@ -212,7 +225,7 @@ fn nodes_join_late_and_return_to_their_places_and_get_their_settings_back() {
 #[test]
 fn lab_starts_before_its_nodes_and_keeps_a_given_token_out_of_its_output() {
     let ([mut host], datadir) = hosts();
-    let mut lab = datadir.spawn(&["network", "attach", "--no-mine"]);
+    let mut lab = datadir.spawn(&["network", "attach", "--no-mine", "--topology", "line"]);
     let mut lines = lab.lines();
     let log = || fs::read_to_string(datadir.file("test.log")).unwrap();
     wait_until("the lab waits", || {

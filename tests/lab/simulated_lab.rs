@@ -335,3 +335,16 @@ fn live_lab_pauses_mining_when_a_strategy_fails() {
     let lab = play(text, "--speed 100 --strategy 2=false");
     wait_until("mining is paused", || status(&lab)["mining"] == false);
 }
+
+#[test]
+fn wait_ends_when_a_simulated_block_has_arrived() {
+    let lab = Lab::start_in(DataDir::new(), "--simulate --no-mine --latency 50ms");
+    for command in ["speed pause", "cut 1,2", "mine 1"] {
+        lab.ok(command);
+    }
+    lab.run("wait --timeout 50ms")
+        .fails(1, &["node 2 has tip", "at height 0"]);
+    lab.ok("speed resume");
+    lab.ok("wait");
+    assert_eq!(lab.column("height"), json!([1, 1, 0]));
+}

@@ -157,6 +157,15 @@ pub(crate) enum NetworkCommand {
     },
     /// Restore the topology, and wait until the nodes agree
     Heal,
+    /// Wait until the nodes on each side of a cut have the same tip and mempool
+    Wait {
+        /// Fail after this time, and name a node that differs [default: 60s]
+        #[arg(long, value_name = "DURATION")]
+        timeout: Option<Delay>,
+        /// Also wait until this many nodes are running, as after scaling containers
+        #[arg(long, value_name = "N")]
+        nodes: Option<usize>,
+    },
     /// Change the link between two nodes, in both directions
     // Without the alias, `l` would also be a prefix of `lesson`.
     #[command(alias = "l")]

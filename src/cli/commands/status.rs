@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use crate::cli::backend::{Backend, IfMissing};
 use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
+use crate::cli::published;
 
 /// The chain tip and, if a node is running, its status.
 struct Status {
@@ -145,7 +146,7 @@ fn format_text(context: &Context, status: &Status) -> String {
             rows.push(("RPC", node.rpc.to_string()));
             let explorer = node.explorer.map_or_else(
                 || "-".to_owned(),
-                |at| format!("http://{}/", Endpoints::local(at)),
+                |at| published::url(&format!("http://{}/", Endpoints::local(at))),
             );
             rows.push(("Explorer", explorer));
             rows.extend(node.invitation.clone().map(|text| ("Invitation", text)));

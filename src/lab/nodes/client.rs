@@ -52,6 +52,8 @@ pub(super) struct NodeClient {
     pub(super) payout: Option<String>,
     /// The parameters of the last successful call of each control method.
     pub(super) applied: Mutex<BTreeMap<&'static str, Value>>,
+    /// The peers that it had when the lab last began to restrict them.
+    pub(super) earlier_peers: Mutex<Vec<String>>,
     /// The confirmed and the pending balance that were logged last.
     pub(super) balance: Mutex<Option<[Amount; 2]>>,
     /// The address of its default wallet, as last read. A payment to a frozen node needs no call with it.
@@ -89,6 +91,7 @@ impl NodeClient {
             explorer: reachable(node.explorer?),
             rpc,
             attached: None,
+            earlier_peers: Mutex::default(),
             stream: Mutex::default(),
             applied: Mutex::default(),
             balance: Mutex::default(),
@@ -107,6 +110,7 @@ impl NodeClient {
             address: node.address.clone(),
             peer_id: node.peer_id.clone(),
             payout: node.payout.clone(),
+            earlier_peers: Mutex::default(),
             applied: Mutex::default(),
             balance: Mutex::default(),
             wallet_address: Mutex::default(),
@@ -123,6 +127,23 @@ impl NodeClient {
     pub(super) fn clock_offset(&self) -> f64 {
         let node = self.attached.as_ref();
         node.map_or(0.0, |node| lock(&node.clock).offset())
+    }
+
+    /// Renews the lease on an attached node's list of allowed peers, if the lab has set one. A list
+    /// that has expired is sent again with the next controls.
+    pub(super) fn renew_lease(&self) {
+        let mut applied = lock(&self.applied);
+        let has_list = applied
+            .get("setallowedpeers")
+            .is_some_and(|params| params[0].is_array());
+        if has_list
+            && self
+                .attached
+                .as_ref()
+                .is_some_and(|node| node.renew_lease())
+        {
+            applied.remove("setallowedpeers");
+        }
     }
 
     /// Opens `/events`, and returns what follows the status line.

@@ -35,6 +35,8 @@ pub(super) struct Cluster {
     pub(super) is_attached: bool,
     /// Whether the lab plays a scenario, which must get exactly the blocks that it asks for.
     pub(super) has_scenario: bool,
+    /// Whether the nodes run without the lab, and the user has chosen no topology for them.
+    pub(super) has_own_topology: bool,
     /// Node 1 comes first.
     nodes: Mutex<Vec<Arc<Node>>>,
 }
@@ -45,6 +47,7 @@ impl Cluster {
         config: LabConfig,
         is_attached: bool,
         has_scenario: bool,
+        has_own_topology: bool,
         stop: CancellationToken,
     ) -> Self {
         let log = Log::new();
@@ -64,6 +67,7 @@ impl Cluster {
             stop,
             is_attached,
             has_scenario,
+            has_own_topology,
             nodes: Mutex::default(),
         }
     }

@@ -38,7 +38,7 @@ use super::process::launcher::{Launcher, ProcessOptions};
 use super::process::supervisor::ProcessSupervisor;
 use super::reconciler::Reconciler;
 use super::traffic::pacing::Traffic;
-use super::{details, fd_limit, maintenance, network_actions, status};
+use super::{agreement, details, fd_limit, maintenance, network_actions, status};
 use crate::directory::Lab;
 
 /// How long the start waits for the stored chains of the nodes to converge.
@@ -136,8 +136,10 @@ impl Controller {
             Supervisor::Processes(_) => (false, config.chain.name == SCENARIO_CHAIN),
             Supervisor::Attached(attached) => (true, attached.attachment().is_scenario),
         };
+        let has_own_topology = !has_scenario
+            && matches!(&supervisor, Supervisor::Attached(it) if it.attachment().has_default_topology);
         let traffic = Traffic::new(&config);
-        let cluster = Cluster::new(config, is_attached, has_scenario, stop);
+        let cluster = Cluster::new(config, is_attached, has_scenario, has_own_topology, stop);
         Arc::new(Self {
             reconciler: Reconciler::new(cluster, desired, locks),
             supervisor,
@@ -264,6 +266,7 @@ impl Controller {
         match action {
             Action::Cut { groups, fund } => network_actions::cut(reconciler, groups, *fund),
             Action::Heal {} => network_actions::heal(reconciler),
+            Action::Wait(wait) => agreement::wait(reconciler, *wait),
             Action::Link(change) => network_actions::link(reconciler, change),
             Action::Shares { shares } => network_actions::set_shares(reconciler, shares),
             Action::HashRate { factor, node } => {
@@ -332,7 +335,10 @@ impl LiveNetwork for Controller {
         if let Some(verb) = action.process_verb().filter(|_| cluster.is_attached) {
             return Err(LabError::Unavailable(verb));
         }
-        if !matches!(action, Action::Down {} | Action::Restart {}) {
+        if !matches!(
+            action,
+            Action::Down {} | Action::Restart {} | Action::Wait(_)
+        ) {
             self.wait_until_ready()?;
         }
         self.dispatch(action)

@@ -18,6 +18,7 @@
 //! | `template`, `students` | blocks for a miner outside a node; presents the controller to a class |
 //! | `driver` | presents the controller to a scenario's player |
 
+mod agreement;
 mod attach;
 mod chain_reader;
 mod client;

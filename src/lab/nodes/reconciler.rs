@@ -118,8 +118,7 @@ impl Reconciler {
         if locks.is_some_and(AttachedLabLocks::has_scenario_run) {
             self.forget_controls();
         }
-        let hash_rate = self.hash_rate();
-        let errors = controls::follow(&desired, &cluster.clients(), hash_rate, cluster.config.seed);
+        let errors = controls::follow(cluster, &desired, self.hash_rate());
         // A node that has gone gets its controls when it returns.
         errors
             .into_iter()
@@ -186,7 +185,8 @@ impl Reconciler {
         loop {
             self.cluster.check_running()?;
             let desired = self.desired().clone();
-            let is_linked = log.observed(|observed| controls::is_followed(&desired, observed));
+            let is_linked =
+                log.observed(|observed| controls::is_followed(&self.cluster, &desired, observed));
             let found = is_linked.then(|| check(&desired)).flatten();
             if found.is_some() || begin.elapsed() > timeout {
                 return Ok(found);
@@ -195,7 +195,7 @@ impl Reconciler {
         }
     }
 
-    /// Waits until the nodes have exactly the desired connections.
+    /// Waits until the nodes have the desired connections.
     pub(super) fn wait_for_links(&self, timeout: Duration) -> Result<(), LabError> {
         let linked = self.poll(timeout, |_| Some(()))?;
         linked.ok_or_else(|| LabError::Timeout("the nodes to change their connections".to_owned()))

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quarry_core::primitives::ChainId;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -46,6 +47,8 @@ pub(super) enum Command {
     SetActive(bool, oneshot::Sender<()>),
     /// Replace the list of allowed peers.
     SetAllowed(Option<Vec<AllowedPeer>>, oneshot::Sender<()>),
+    /// Let that list expire after this time. Replies false if it has expired already.
+    LeaseAllowed(Duration, oneshot::Sender<bool>),
     /// Panic, to test task supervision.
     #[cfg(test)]
     Panic,
@@ -211,6 +214,13 @@ impl NetworkHandle {
         check_length(peers.as_deref().unwrap_or_default())?;
         self.ask(|reply| Command::SetAllowed(peers, reply)).await;
         Ok(())
+    }
+
+    /// Makes the configured list of allowed peers return after `time`. Returns false if an earlier
+    /// lease has expired since the list was set.
+    pub(crate) async fn lease_allowed_peers(&self, time: Duration) -> bool {
+        let is_valid = self.ask(|reply| Command::LeaseAllowed(time, reply)).await;
+        is_valid.unwrap_or(false)
     }
 
     /// Replaces all link rules, also for open connections. `seed` seeds the jitter's

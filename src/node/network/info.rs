@@ -73,6 +73,8 @@ pub struct Diagnosis {
     /// Whether every configured peer has turned out to be this node, or in a pod a service name
     /// without addresses, so that none is to be awaited.
     pub(crate) has_only_itself: bool,
+    /// Whether a manual or LAN peer seems to be running, but has not reported its chain yet.
+    pub(crate) is_meeting_peers: bool,
 }
 
 /// The current network state, for the status line and health checks.

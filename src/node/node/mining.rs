@@ -5,17 +5,15 @@
 //! do not pause it for long if their blocks never arrive: the sender may have left or be
 //! withholding them, and the chain must keep growing.
 //!
-//! A node can mine its first block within a second of starting, before it knows the network's tip.
-//! So if it expects peers, it first waits for one and syncs from it, subject to timeouts in case
-//! the peers are gone. The first node of a new network does not wait, and neither does a paced
-//! miner: its share of an experiment must not depend on its connections.
+//! A node that mines before it knows the network's tip can outmine a young or paced network within
+//! a second, and so erase its blocks. It therefore first meets the peers that it can find, and syncs
+//! from them. One peer is not enough, because that peer may have just started too.
 
 use std::convert::Infallible;
-use std::future::pending;
 use std::time::Duration;
 
 use quarry_core::util::log;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::miner::{MinerHandle, StratumHandle};
@@ -25,11 +23,13 @@ use crate::network::sync::SyncState;
 /// How long to wait for the first peer if peer addresses are known. Connecting takes a second or
 /// two on a slow link.
 const KNOWN_PEER_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long to wait for the first peer if only mDNS could find one, which takes under a second.
-const MDNS_PEER_TIMEOUT: Duration = Duration::from_millis(1500);
-/// How long after startup the initial sync may delay mining. This bounds the delay caused by a peer
-/// that announces more blocks than it delivers.
-const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time for mDNS to find the nodes of the LAN. libp2p sends two queries within it.
+const MDNS_TIME: Duration = Duration::from_millis(1500);
+/// How long after startup peers may delay mining by rejecting the node, or by announcing more
+/// blocks than they deliver. An attached lab admits a new node well within this time.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
+/// Interval at which the end of the startup delay is checked.
+const STARTUP_POLL: Duration = Duration::from_millis(100);
 
 /// Stops the miner threads when dropped, including on a panic or an early return. Nothing else
 /// stops them, and shutdown joins them.
@@ -53,44 +53,38 @@ pub(super) struct ExpectedPeers {
 }
 
 impl ExpectedPeers {
-    /// Returns how long to wait for the first peer.
-    async fn timeout(self, network: &NetworkHandle) -> Duration {
-        if !self.configured && !self.has_chain {
-            return Duration::ZERO;
+    /// Returns the startup delay, unless there is no peer to wait for.
+    async fn delay(self, network: &NetworkHandle, is_paced: bool) -> Option<StartupDelay> {
+        // A node's share of an experiment must not depend on its connections.
+        if is_paced && network.controls().allowed.is_some() {
+            return None;
         }
-        if self.configured || !network.known_peers().await.is_empty() {
-            return KNOWN_PEER_TIMEOUT;
-        }
-        if self.mdns {
-            MDNS_PEER_TIMEOUT
-        } else {
-            Duration::ZERO
-        }
+        let knows_peers =
+            self.configured || self.has_chain && !network.known_peers().await.is_empty();
+        (knows_peers || self.mdns).then_some(StartupDelay {
+            knows_peers,
+            mdns: self.mdns,
+        })
     }
 }
 
-/// The startup delay before mining: waiting for the first peer and syncing from it.
-#[derive(Debug)]
+/// The delay before mining, in which the node meets its peers and syncs from them.
+#[derive(Debug, Clone, Copy)]
 struct StartupDelay {
-    /// How long to wait for the first peer. Set to zero permanently once the delay has ended.
-    timeout: Duration,
+    knows_peers: bool,
+    mdns: bool,
 }
 
 impl StartupDelay {
-    /// Returns the time since startup at which the delay ends in the current sync state, or `None`
-    /// if it has ended.
-    fn waits_until(&mut self, sync: &SyncState, since_start: Duration) -> Option<Duration> {
+    fn lasts(self, sync: &SyncState, is_meeting_peers: bool, uptime: Duration) -> bool {
         let end = match sync {
-            _ if self.timeout.is_zero() => Duration::ZERO,
-            SyncState::Alone => self.timeout,
-            SyncState::Headers { .. } | SyncState::Blocks { .. } => INITIAL_SYNC_TIMEOUT,
-            SyncState::Synced { .. } => Duration::ZERO,
+            _ if is_meeting_peers => STARTUP_TIMEOUT,
+            SyncState::Headers { .. } | SyncState::Blocks { .. } => STARTUP_TIMEOUT,
+            SyncState::Alone if self.knows_peers => KNOWN_PEER_TIMEOUT,
+            SyncState::Alone | SyncState::Synced { .. } if self.mdns => MDNS_TIME,
+            SyncState::Alone | SyncState::Synced { .. } => Duration::ZERO,
         };
-        if since_start < end {
-            return Some(end);
-        }
-        self.timeout = Duration::ZERO;
-        None
+        uptime < end
     }
 }
 
@@ -109,19 +103,16 @@ pub(super) async fn gate(
     if mines || stratum.is_some() {
         let began = Instant::now();
         let mut status = network.status();
-        let timeout = tokio::select! {
+        let mut delay = tokio::select! {
             () = cancel.cancelled() => return Ok(()),
-            timeout = expected.timeout(&network) => timeout,
-        };
-        let is_paced = miner.target_hash_rate().is_some();
-        let mut start = StartupDelay {
-            timeout: if is_paced { Duration::ZERO } else { timeout },
+            delay = expected.delay(&network, miner.target_hash_rate().is_some()) => delay,
         };
         let mut works = None;
         loop {
+            let is_meeting_peers = network.diagnosis().is_meeting_peers;
             let sync = status.borrow_and_update().sync;
-            let wait = start.waits_until(&sync, began.elapsed());
-            let may_work = wait.is_none() && !sync.is_initial_block_download();
+            delay = delay.filter(|delay| delay.lasts(&sync, is_meeting_peers, began.elapsed()));
+            let may_work = delay.is_none() && !sync.is_initial_block_download();
             if works != Some(may_work) {
                 if mines {
                     miner.set_enabled(may_work);
@@ -144,20 +135,12 @@ pub(super) async fn gate(
                 changed = status.changed() => if changed.is_err() {
                     break;
                 },
-                () = sleep_until_or_forever(wait.map(|wait| began + wait)) => {}
+                () = sleep(STARTUP_POLL), if delay.is_some() => {}
             }
         }
     }
     cancel.cancelled().await;
     Ok(())
-}
-
-/// Sleeps until `end`, or forever if it is `None`.
-async fn sleep_until_or_forever(end: Option<Instant>) {
-    match end {
-        Some(end) => sleep_until(end).await,
-        None => pending().await,
-    }
 }
 
 #[cfg(test)]
@@ -175,29 +158,29 @@ mod tests {
         target: 9,
     };
 
-    /// Returns whether a node with known peers still delays mining at each (second, sync state).
-    fn waits<const N: usize>(states: [(u64, SyncState); N]) -> [bool; N] {
-        let mut start = StartupDelay {
-            timeout: KNOWN_PEER_TIMEOUT,
+    /// Returns the first whole second of uptime at which a node in this state mines.
+    fn first_second(knows_peers: bool, sync: SyncState, is_meeting_peers: bool) -> Option<u64> {
+        let delay = StartupDelay {
+            knows_peers,
+            mdns: !knows_peers,
         };
-        states.map(|(second, sync)| {
-            let since = Duration::from_secs(second);
-            start.waits_until(&sync, since).is_some()
-        })
+        (0..100).find(|at| !delay.lasts(&sync, is_meeting_peers, Duration::from_secs(*at)))
     }
 
     // Without the delay, each restart would mine a few stale blocks on the old local tip.
     #[test]
     fn mining_waits_for_the_initial_sync_up_to_a_timeout() {
-        let joins = [(0, ALONE), (1, HEADERS), (9, BLOCKS), (10, SYNCED)];
-        assert_eq!(waits(joins), [true, true, true, false]);
-        let no_peer = [(0, ALONE), (4, ALONE), (5, ALONE)];
-        assert_eq!(waits(no_peer), [true, true, false]);
-        let endless = [(1, HEADERS), (29, HEADERS), (30, HEADERS)];
-        assert_eq!(waits(endless), [true, true, false]);
-        // Once the delay has ended, later peer changes do not restart it.
-        let later = [(1, SYNCED), (2, ALONE), (3, HEADERS)];
-        assert_eq!(waits(later), [false; 3]);
-        assert_eq!(waits([(5, ALONE), (6, HEADERS)]), [false; 2]);
+        for (sync, second) in [(ALONE, 5), (HEADERS, 60), (BLOCKS, 60), (SYNCED, 0)] {
+            assert_eq!(first_second(true, sync, false), Some(second), "{sync:?}");
+        }
+    }
+
+    // Nodes that start together are synced with each other before they meet the network.
+    #[test]
+    fn new_node_waits_for_mdns_and_for_every_peer_that_it_finds() {
+        for sync in [ALONE, SYNCED] {
+            assert_eq!(first_second(false, sync, false), Some(2));
+            assert_eq!(first_second(false, sync, true), Some(60));
+        }
     }
 }

@@ -11,6 +11,7 @@ use super::clock::Clock;
 use super::publisher::Publisher;
 use crate::error::LabError;
 use crate::model::action::{Action, Outcome, Speed};
+use crate::model::agreement::{AGREED, Wait};
 use crate::model::backend::{Backend, Operation, Update};
 use crate::model::details::{Details, Query};
 use crate::model::event::{Event, Level, Pace};
@@ -63,6 +64,8 @@ pub(super) struct Pacer<'a> {
     /// The records that may still be logged before the next tick.
     budget: usize,
     applied: Vec<Applied>,
+    /// The `wait` actions in progress, each with the time of its start.
+    waits: Vec<(Wait, Instant, Reply<Outcome>)>,
 }
 
 impl<'a> Pacer<'a> {
@@ -87,6 +90,7 @@ impl<'a> Pacer<'a> {
             next_tick: now,
             budget: MAX_BURST,
             applied: Vec::new(),
+            waits: Vec::new(),
         }
     }
 
@@ -152,6 +156,7 @@ impl<'a> Pacer<'a> {
     fn handle(&mut self, action: &Action, reply: Reply<Outcome>) {
         let result = match *action {
             Action::Speed { speed, paused } => Ok(self.set_pace(speed, paused)),
+            Action::Wait(wait) => return self.waits.push((wait, Instant::now(), reply)),
             _ => self.observe(action, |simulator| simulator.apply(action)),
         };
         let outcome = match result {
@@ -195,6 +200,15 @@ impl<'a> Pacer<'a> {
     }
 
     fn respond(&mut self, now: Instant) {
+        self.waits.retain(|(wait, begin, reply)| {
+            let result = match self.simulator.obstacle(*wait) {
+                None => Ok(Outcome::done(AGREED)),
+                Some(_) if now.duration_since(*begin) < wait.timeout() => return true,
+                Some(obstacle) => Err(wait.timed_out(&obstacle)),
+            };
+            let _ = reply.send(result);
+            false
+        });
         let (has_caught_up, pace) = (self.simulator.has_caught_up(), self.clock.pace());
         let is_done = |applied: &mut Applied| {
             has_caught_up || pace.paused || applied.sync_deadline.is_none_or(|at| at <= now)

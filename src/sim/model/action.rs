@@ -9,6 +9,7 @@ use quarry_core::util::{format, input};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::agreement::Wait;
 use super::inspection::Forgery;
 use super::topology::Edge;
 use super::values::{
@@ -38,8 +39,9 @@ macro_rules! define_action {
 /// The actions and keys that scenario files cannot use. The actions control the lab that plays it,
 /// and a scenario gives a node coins with a `fund` step. Every other variant of [`Action`] is a valid
 /// step, with its fields as keys and its doc comments as their descriptions.
-pub(crate) const NOT_IN_SCENARIOS: [&str; 10] = [
-    "speed", "next", "restart", "lesson", "class", "student", "leave", "return", "down", "cut.fund",
+pub(crate) const NOT_IN_SCENARIOS: [&str; 11] = [
+    "speed", "next", "restart", "lesson", "class", "student", "leave", "return", "down", "wait",
+    "cut.fund",
 ];
 
 // The variants without fields keep their braces: serde accepts unknown keys beside a unit variant.
@@ -59,6 +61,8 @@ define_action!(
         },
         /// Ends the partition, and brings up the topology's links that are down.
         Heal {},
+        /// Waits until the running nodes on each side of a partition have the same tip and mempool.
+        Wait(Wait),
         /// Changes or creates the link between two nodes. A setting that is omitted keeps its value.
         Link(LinkChange),
         /// Sets each node's share of the hash rate.

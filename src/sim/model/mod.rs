@@ -6,6 +6,7 @@
 //! has taken effect.
 
 pub mod action;
+pub mod agreement;
 pub mod backend;
 pub mod caption;
 pub mod chain;

@@ -116,6 +116,7 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
         | Action::Restart {}
         | Action::Lesson { .. }
         | Action::Down {}
+        | Action::Wait(_)
         | Action::Speed { .. } => Err(LabError::invalid(
             "a simulated network cannot do this itself",
         )),

@@ -11,6 +11,7 @@ use super::actions::{balance, coins, inputs_and_outputs, output, pending};
 use super::engine::Simulator;
 use super::payments::Holding;
 use crate::error::LabError;
+use crate::model::agreement::{NodeView, Wait};
 use crate::model::chain_event::simulated_coinbase;
 use crate::model::config::NodeGroup;
 use crate::model::desired::DesiredState;
@@ -45,6 +46,29 @@ impl Simulator {
     /// Whether each node has reached the height that the best node within its reach had.
     pub const fn has_caught_up(&self) -> bool {
         self.world.network.has_caught_up()
+    }
+
+    /// Says why `wait` cannot end yet, if so.
+    pub(crate) fn obstacle(&mut self, wait: Wait) -> Option<String> {
+        self.world.resume_nodes();
+        let (world, network) = (&self.world, &self.world.network);
+        let view = |node: usize| {
+            let tip = world.tip(node - 1);
+            NodeView {
+                node,
+                height: tip.height,
+                tip: network.output.hash(tip.block),
+                mempool: network.payments.in_mempool(node - 1).into_iter().collect(),
+            }
+        };
+        let sides = self
+            .desired()
+            .components(world.running().map(|index| index + 1));
+        let sides: Vec<_> = sides
+            .into_iter()
+            .map(|side| side.into_iter().map(view).collect())
+            .collect();
+        wait.obstacle(&sides)
     }
 
     /// The events that describe a node as it is now, with its links to the nodes in `shown`.

@@ -20,6 +20,7 @@ const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/develop
 static PAGE: LazyLock<String> = LazyLock::new(|| fs::read_to_string(PAGE_PATH).unwrap());
 /// The argument of `timeout` that ends a recipe which waits for a state that never comes.
 const TIME_LIMIT: &str = "15m";
+const PACKAGES: [&str; 3] = ["pytest==9.2.0", "pytest-xdist==3.9.0", "requests==2.34.2"];
 
 /// Returns the page's code blocks in `language`.
 fn code_blocks<const COUNT: usize>(language: &str) -> [&'static str; COUNT] {
@@ -66,7 +67,7 @@ fn run(command: &mut Command) -> (bool, String) {
 
 /// Runs the page's example and `scripts/test_fixture.py` on each of two workers, at the same time.
 fn pytest(python: &Python, conftest: &str) -> (bool, String) {
-    let [_, example] = code_blocks("python");
+    let [_, example, _] = code_blocks("python");
     let directory = directory_with(&[
         ("conftest.py", conftest),
         ("test_example.py", example),
@@ -88,12 +89,11 @@ fn insert_before(code: &str, anchor: &str, addition: &str) -> String {
 
 #[test]
 fn pytest_recipe_isolates_tests_with_the_faucet_and_with_funded_accounts() {
-    let packages = ["pytest==9.2.0", "pytest-xdist==3.9.0", "requests==2.34.2"];
-    let python = match Python::with_packages(&packages) {
+    let python = match Python::with_packages(&PACKAGES) {
         Ok(python) => python,
         Err(reason) => return skipped("the pytest recipe", &reason),
     };
-    let [printed, _] = code_blocks("python");
+    let [printed, _, _] = code_blocks("python");
     let (passed, output) = pytest(&python, printed);
     assert!(passed && output.contains(" 14 passed"), "{output}");
 
@@ -108,6 +108,20 @@ fn pytest_recipe_isolates_tests_with_the_faucet_and_with_funded_accounts() {
     let unloaded = insert_before(&funded, r#"call("createwallet""#, &format!("{remedy}; "));
     let (passed, output) = pytest(&python, &unloaded);
     assert!(passed && output.contains(" 14 passed"), "{output}");
+}
+
+#[test]
+fn partition_recipe_reverses_a_payment() {
+    let python = match Python::with_packages(&PACKAGES) {
+        Ok(python) => python,
+        Err(reason) => return skipped("the partition recipe", &reason),
+    };
+    let [_, _, recipe] = code_blocks("python");
+    let directory = directory_with(&[("test_partition.py", recipe)]);
+    let (passed, output) = run(command_in(directory.path())
+        .arg(python.interpreter())
+        .args("-m pytest --basetemp temporary".split(' ')));
+    assert!(passed && output.contains(" 1 passed"), "{output}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use quarry_lab::dashboard::Client;
 use quarry_lab::directory::Endpoint;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Action, LinkChange, Payment};
+use quarry_sim::model::agreement::Wait;
 use quarry_sim::model::config::BackendKind;
 use quarry_sim::model::limits::check_action;
 use quarry_sim::model::names::resolve;
@@ -25,9 +26,12 @@ use crate::cli::args::NetworkCommand;
 use crate::cli::args::network::SpeedChange;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::published;
 
 /// How long `down` and `restart` wait for the lab to exit. The lab kills its nodes sooner.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(90);
+/// How long `wait` looks for a lab, whose container may have only just started.
+const LAB_START_TIME: Duration = Duration::from_secs(10);
 
 /// Finds the running lab, which must be on the chain that the user has named, if any.
 pub(super) fn connect(context: &Context) -> Result<Client, LabError> {
@@ -37,11 +41,18 @@ pub(super) fn connect(context: &Context) -> Result<Client, LabError> {
 
 pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     let explain = |error| explain(context, error);
-    let client = connect(context);
+    let mut client = connect(context);
     if let NetworkCommand::Exec { node, words } = command {
         return exec(context, client, node, words);
     }
     let action = action(command);
+    if let Some(Action::Wait(wait)) = &action {
+        let end = Instant::now() + wait.timeout().min(LAB_START_TIME);
+        while matches!(client, Err(LabError::NotRunning(_))) && Instant::now() < end {
+            sleep(Duration::from_millis(50));
+            client = connect(context);
+        }
+    }
     // A value that only a simulation takes is a usage error everywhere else.
     if let Some(Err(error)) = action
         .as_ref()
@@ -90,6 +101,10 @@ fn action(command: &NetworkCommand) -> Option<Action> {
             groups: groups.iter().map(|group| group.0.clone()).collect(),
         },
         NetworkCommand::Heal => Action::Heal {},
+        NetworkCommand::Wait { timeout, nodes } => Action::Wait(Wait {
+            timeout: *timeout,
+            nodes: *nodes,
+        }),
         NetworkCommand::Link(link) => Action::Link(LinkChange {
             a: link.a.clone(),
             b: link.b.clone(),
@@ -152,7 +167,10 @@ pub(super) fn format_status(context: &Context, endpoint: &Endpoint, status: &Sta
     let text = || {
         let (nodes, summary) = (table::nodes(&status.nodes), table::summary(status));
         let share = table::share_lines(endpoint, status).map(|line| format!("\n{line}"));
-        let (url, share) = (endpoint.control_url(), String::from_iter(share));
+        let (url, share) = (
+            published::url(&endpoint.control_url()),
+            String::from_iter(share),
+        );
         let groups = table::census(status).map(|table| format!("{table}\n"));
         let groups = groups.unwrap_or_default();
         format!("{groups}{nodes}\n{summary}\nDashboard: {url}{share}")

@@ -9,6 +9,7 @@ use quarry_sim::model::names::format_groups;
 use quarry_sim::model::status::{NodeStatus, Status};
 
 use super::class::join_line;
+use crate::cli::published;
 
 /// Maximum number of tips in the row of a group.
 const MAX_LISTED_TIPS: usize = 2;
@@ -40,6 +41,7 @@ fn percent(fraction: f64) -> String {
 }
 
 fn rows(nodes: &[NodeStatus], gap: &str, has_explorers: bool) -> String {
+    let has_explorers = has_explorers && published::port() != Some(0);
     let width = nodes
         .iter()
         .map(|node| node.name.chars().count())
@@ -69,6 +71,7 @@ fn rows(nodes: &[NodeStatus], gap: &str, has_explorers: bool) -> String {
                 node.explorer
                     .as_deref()
                     .filter(|_| has_explorers)
+                    .map(published::url)
                     .unwrap_or_default()
             ),
             Some(reason) => format!(
@@ -137,6 +140,7 @@ pub(super) fn share_lines(endpoint: &Endpoint, status: &Status) -> impl Iterator
         }),
         None => endpoint
             .share_url()
+            .filter(|_| published::port().is_none())
             .map(|url| format!("Share (read-only): {url}")),
     };
     first

@@ -18,6 +18,7 @@ use serde_json::json;
 use super::table;
 use crate::cli::context::Context;
 use crate::cli::error::CliResult;
+use crate::cli::published;
 use crate::cli::term::screen::{self, Screen};
 
 /// Displays the events of a lab.
@@ -210,7 +211,7 @@ impl<'a> View<'a> {
     }
 
     fn print_banner(&self, status: &Status, endpoint: &Endpoint) -> CliResult {
-        let dashboard = format!("Dashboard: {}", endpoint.printed_url());
+        let dashboard = format!("Dashboard: {}", published::url(&endpoint.printed_url()));
         let share = table::share_lines(endpoint, status);
         let Some(screen) = self.screen else {
             for line in [dashboard].into_iter().chain(share) {

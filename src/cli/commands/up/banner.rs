@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::accounts::Accounts;
 use crate::cli::context::Context;
+use crate::cli::published;
 use crate::cli::term::screen::Screen;
 
 /// The startup summary. Its serialized fields are the output of `up --json`.
@@ -140,7 +141,7 @@ impl Summary {
             mining_address = self.mining_address.as_deref().unwrap_or("off"),
             p2p = self.p2p,
             rpc = self.rpc,
-            explorer = self.explorer,
+            explorer = published::url(&self.explorer),
             stratum = self.stratum.as_deref().unwrap_or("off"),
             peer = self.peer_address().unwrap_or("unknown"),
             invitation = self.invitation,
@@ -185,8 +186,8 @@ impl Summary {
             ("P2P", format!("{} (tcp)", self.p2p)),
             ("RPC", self.rpc.clone()),
             ("RPC cookie", self.cookie.display().to_string()),
-            ("explorer", self.explorer.clone()),
-            ("Esplora API", self.esplora.clone()),
+            ("explorer", published::url(&self.explorer)),
+            ("Esplora API", published::url(&self.esplora)),
         ];
         let stratum = self
             .stratum

@@ -58,11 +58,20 @@ impl Discovery {
         }
     }
 
-    /// Connects to the targets' addresses, except those in `known`. The nodes are in the order of
-    /// their names, and then of their targets.
-    pub(super) fn search(&self, cluster: &Cluster, known: &HashSet<SocketAddr>) -> Found {
+    /// Connects to the targets' addresses and to `more`, except those in `known`. The nodes are in
+    /// the order of their names, and then of their targets.
+    pub(super) fn search(
+        &self,
+        cluster: &Cluster,
+        more: &[SocketAddr],
+        known: &HashSet<SocketAddr>,
+    ) -> Found {
         let mut found = Found::default();
-        let mut addresses = Vec::new();
+        let mut addresses: Vec<_> = more
+            .iter()
+            .filter(|at| !known.contains(at))
+            .map(|at| Arc::new((usize::MAX, *at)))
+            .collect();
         for (index, target) in self.attachment.targets.iter().enumerate() {
             match target.resolve() {
                 Ok(resolved) => {
@@ -118,7 +127,7 @@ impl Discovery {
         let wanted = cluster.config.nodes.len();
         let mut deadline = self.attachment.timeout.map(|limit| Instant::now() + limit);
         let found = loop {
-            let mut found = self.search(cluster, &HashSet::new());
+            let mut found = self.search(cluster, &[], &HashSet::new());
             if let Some(reason) = found.unusable.pop() {
                 return Err(LabError::Invalid(reason));
             }

@@ -22,6 +22,8 @@ struct State {
     client: Option<Arc<NodeClient>>,
     /// The node's latest peer ID.
     peer_id: Option<String>,
+    /// The node's latest RPC port.
+    rpc_port: u16,
 }
 
 /// An attached node, across all of its runs.
@@ -47,6 +49,7 @@ impl Follower {
         let number = self.node.number;
         let mut state = lock(&self.state);
         let is_new = state.peer_id.replace(running.peer_id.clone()).is_none();
+        state.rpc_port = running.rpc_address().port();
         if is_new {
             self.node.report(NodeState::Starting, None, None);
         }
@@ -56,6 +59,7 @@ impl Follower {
         // A host that vanishes leaves its event stream open.
         let heartbeat = move || {
             while !watched.is_closed() && running.is_alive() {
+                watched.renew_lease();
                 sleep(HEARTBEAT);
             }
             watched.close();
@@ -106,6 +110,10 @@ impl Follower {
     /// Returns true if the node's latest run had this peer ID.
     pub(super) fn has_peer_id(&self, id: &str) -> bool {
         lock(&self.state).peer_id.as_deref() == Some(id)
+    }
+
+    pub(super) fn rpc_port(&self) -> u16 {
+        lock(&self.state).rpc_port
     }
 
     /// Stops following the node.

@@ -17,6 +17,9 @@ use super::clock::Clock;
 
 /// A node that does not respond within this time counts as down.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a node keeps the lab's list of allowed peers after the last heartbeat. With less than
+/// [`TIMEOUT`], a slow machine would end a partition.
+const LEASE: Duration = Duration::from_secs(20);
 /// Timeout of each call that restores a node. A container has 30 s to stop.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of round trips from which the clock offset is first estimated.
@@ -40,8 +43,6 @@ pub(crate) struct RunningNode {
     pub(crate) explorer: SocketAddr,
     /// The payout address of its miner, if the lab paces that.
     pub(crate) payout: Option<String>,
-    /// The peers that it had when the lab found it.
-    pub(crate) earlier_peers: Vec<String>,
     pub(crate) clock: Mutex<Clock>,
     uptime: Mutex<f64>,
     configured: ConfiguredControls,
@@ -108,8 +109,6 @@ impl RunningNode {
         };
         let miner = client.get_within::<GetMiningStatus>("getminingstatus", json!([]), TIMEOUT);
         let payout = miner.map_err(classify)?.address;
-        let peers = client.get_within::<Vec<PeerEntry>>("getpeerinfo", json!([]), TIMEOUT);
-        let peers = peers.map_err(classify)?.into_iter();
         Ok(Self {
             address: format!(
                 "/{family}/{}/tcp/{}/p2p/{}",
@@ -119,10 +118,6 @@ impl RunningNode {
             ),
             explorer: locate(rpc, explorer, "--explorer-listen")?,
             payout: payout.filter(|_| attachment.paces_miners),
-            earlier_peers: peers
-                .filter(|_| !attachment.is_scenario)
-                .map(|peer| peer.peerid)
-                .collect(),
             peer_id: info.peerid,
             name: info.name,
             uptime: Mutex::new(info.uptime),
@@ -134,6 +129,27 @@ impl RunningNode {
 
     pub(crate) fn rpc_address(&self) -> SocketAddr {
         self.rpc.node().rpc
+    }
+
+    /// Whether the node was started with a list of allowed peers.
+    pub(crate) const fn is_restricted(&self) -> bool {
+        self.configured.allowedpeers.is_some()
+    }
+
+    /// Returns the node's peers, or none if it does not respond.
+    pub(crate) fn peers(&self) -> Vec<PeerEntry> {
+        let peers = self.rpc.get_within("getpeerinfo", json!([]), TIMEOUT);
+        peers.unwrap_or_default()
+    }
+
+    /// Keeps the list of allowed peers in force for another [`LEASE`]. Returns true if the list has
+    /// expired, which it never does on a node of release 0.3 or earlier.
+    pub(crate) fn renew_lease(&self) -> bool {
+        let params = json!([LEASE.as_secs()]);
+        matches!(
+            self.rpc.get_within("leaseallowedpeers", params, TIMEOUT),
+            Ok(false)
+        )
     }
 
     /// Returns true if the same run of the node still responds. Also measures its clock.

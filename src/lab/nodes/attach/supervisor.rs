@@ -1,5 +1,6 @@
 //! Adds the nodes that an attached lab finds, and gives them their own settings back at the end.
 
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -116,6 +117,29 @@ impl AttachSupervisor {
         in_use
     }
 
+    /// Returns the RPC addresses of nodes that count as down, but are peers of other nodes. Their
+    /// name may no longer lead to them, as after `docker network connect`.
+    fn locate_lost(&self, in_use: &[Arc<RunningNode>]) -> Vec<SocketAddr> {
+        let mut lost = self.followers();
+        lost.retain(|follower| follower.running().is_none());
+        if lost.is_empty() {
+            return Vec::new();
+        }
+        let peers: Vec<_> = for_each(in_use, RunningNode::peers)
+            .into_iter()
+            .flatten()
+            .collect();
+        let locate = |follower: &Arc<Follower>| {
+            let peer = peers
+                .iter()
+                .find(|peer| follower.has_peer_id(&peer.peerid))?;
+            let ip = peer.addr.parse::<SocketAddr>().ok()?.ip();
+            // A peer's loopback interface need not be the lab's.
+            (!ip.is_loopback()).then(|| SocketAddr::new(ip, follower.rpc_port()))
+        };
+        lost.iter().filter_map(locate).collect()
+    }
+
     /// Adds the nodes that appear or return, until the lab stops.
     pub(crate) fn watch(&self, reconciler: &Reconciler) {
         let cluster = &reconciler.cluster;
@@ -123,7 +147,9 @@ impl AttachSupervisor {
         while cluster.sleep(SEARCH_INTERVAL).is_ok() {
             let in_use = self.in_use();
             let known = in_use.iter().map(|known| known.rpc_address()).collect();
-            let mut found = self.discovery.search(cluster, &known);
+            let mut found = self
+                .discovery
+                .search(cluster, &self.locate_lost(&in_use), &known);
             let mut is_waiting = false;
             for running in found.nodes {
                 if in_use.iter().any(|known| known.peer_id == running.peer_id) {
@@ -216,6 +242,8 @@ impl AttachSupervisor {
     pub(crate) fn shutdown(&self, reconciler: &Reconciler) {
         // Under this lock no controls are being sent.
         let _desired = reconciler.desired();
+        // This ends the renewal of leases.
+        reconciler.forget_controls();
         // A scenario that controls the nodes restores them when it ends.
         if !reconciler.is_scenario_running() {
             let results = for_each(&self.in_use(), RunningNode::restore_settings);

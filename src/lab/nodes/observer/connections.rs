@@ -31,7 +31,14 @@ impl Connections {
 
     /// Records which node has this client's peer ID.
     pub(super) fn add_node(&self, client: &NodeClient) {
-        lock(&self.numbers).insert(client.peer_id.clone(), client.number);
+        let mut numbers = lock(&self.numbers);
+        numbers.retain(|_, number| *number != client.number);
+        numbers.insert(client.peer_id.clone(), client.number);
+    }
+
+    /// Returns the node number of each peer ID, also for nodes that are down.
+    pub(crate) fn numbers(&self) -> HashMap<String, usize> {
+        lock(&self.numbers).clone()
     }
 
     pub(super) fn set_peer(&self, client: &NodeClient, peer: &str, connected: bool) {

@@ -4,6 +4,7 @@
 //! whatever the size and the backoffs of the mesh, so that blocks follow the operator's topology.
 
 use std::collections::HashSet;
+use std::time::Duration;
 
 use libp2p::PeerId;
 use quarry_core::util::log;
@@ -17,11 +18,34 @@ use crate::network::peers::Dialer;
 pub(super) struct AllowList {
     /// `None` allows all peers.
     entries: watch::Sender<Option<Vec<AllowedPeer>>>,
+    /// When the list gives way to the configured one, unless its lease is renewed.
+    lease_end: Option<Duration>,
+    /// Whether that has happened since the list was last set.
+    has_expired: bool,
 }
 
 impl AllowList {
     pub(super) const fn new(entries: watch::Sender<Option<Vec<AllowedPeer>>>) -> Self {
-        Self { entries }
+        Self {
+            entries,
+            lease_end: None,
+            has_expired: false,
+        }
+    }
+
+    /// Lets the list expire at `end`. Returns false if it has expired already.
+    pub(super) const fn lease_until(&mut self, end: Duration) -> bool {
+        self.lease_end = Some(end);
+        !self.has_expired
+    }
+
+    /// Returns to the configured list if the lease has ended.
+    pub(super) fn check_lease(&mut self, ctx: &mut Context, dialer: &mut Dialer) {
+        if self.lease_end.is_some_and(|end| ctx.now() >= end) {
+            log::warn!("the list of allowed peers has expired, because its lease was not renewed");
+            self.set(ctx, dialer, ctx.config.controls.allowed.clone());
+            self.has_expired = true;
+        }
     }
 
     /// Replaces the list, and disconnects the peers that are not on it.
@@ -31,6 +55,7 @@ impl AllowList {
         dialer: &mut Dialer,
         mut entries: Option<Vec<AllowedPeer>>,
     ) {
+        (self.lease_end, self.has_expired) = (None, false);
         // Ignoring our own ID lets all nodes of a network use the same list.
         let local = *ctx.swarm.local_peer_id();
         if let Some(entries) = &mut entries {

@@ -129,8 +129,12 @@ pub(super) fn on_disconnected(
 ) -> Option<Peer> {
     let peer = ctx.peers.disconnect(&id, connection)?;
     log::debug!(peer = %id, ?cause, "disconnected");
-    let is_wanted = !peer.is_on_other_network && (peer.manual || ctx.is_allowed(&id));
-    if peer.status.is_none() && is_wanted && !peer.inbound() && cause.is_some() {
+    let is_rejected =
+        peer.status.is_none() && !peer.is_on_other_network && !peer.inbound() && cause.is_some();
+    if is_rejected && (peer.manual || peer.local) {
+        ctx.rejected_at = Some(ctx.now());
+    }
+    if is_rejected && (peer.manual || ctx.is_allowed(&id)) {
         ctx.last_failure = Some(format!(
             "peer {id} closes the connection; it may have no free slot, may not allow this node, or may be connected to another node with the same node.key"
         ));

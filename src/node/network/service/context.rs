@@ -97,6 +97,8 @@ pub(super) struct Context {
     pub(super) counters: Arc<Counters>,
     /// Why a configured peer last failed to connect. Cleared by any successful handshake.
     pub(super) last_failure: Option<String>,
+    /// When a manual or LAN peer last closed our connection before the handshake.
+    pub(super) rejected_at: Option<Duration>,
     /// Limits the log lines that any remote peer can trigger.
     log_limiter: LogLimiter,
     clock: Clock,
@@ -128,6 +130,7 @@ impl Context {
             tasks: JoinSet::new(),
             counters,
             last_failure: None,
+            rejected_at: None,
             log_limiter: LogLimiter::new("misbehaving and incompatible peers", UNTRUSTED_LOG_LINES),
             clock: Clock::start(),
             outgoing: HashMap::new(),

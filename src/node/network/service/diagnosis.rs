@@ -24,6 +24,8 @@ use crate::network::sync::Obstacle;
 const ALONE_LOG_DELAY: Duration = Duration::from_secs(10);
 /// Time for libp2p to report the listen addresses of all interfaces.
 const LISTEN_DELAY: Duration = Duration::from_secs(2);
+/// How long a peer that has rejected us counts as running. This exceeds the delay of the next dial.
+const REJECTION_MEMORY: Duration = Duration::from_secs(15);
 
 const SHARED_IDENTITY: &str = "two nodes connect to this one with the same peer ID and miss blocks: one data directory is a copy of the other; stop one of them, delete its node.key and restart it";
 
@@ -102,6 +104,7 @@ impl Diagnoser {
         self.clocks.request_due(ctx, now);
         let mut diagnosis = Diagnosis {
             has_only_itself: dialer.has_only_itself(),
+            is_meeting_peers: is_meeting_peers(ctx, dialer),
             ..Diagnosis::default()
         };
         let is_alone = ctx.peers.counts().0 == 0;
@@ -140,6 +143,22 @@ impl Diagnoser {
         }
         self.published.send_replace(diagnosis);
     }
+}
+
+fn is_meeting_peers(ctx: &Context, dialer: &Dialer) -> bool {
+    let now = ctx.now();
+    let has_free_slot = dialer
+        .enough(now)
+        .is_none_or(|enough| ctx.peers.outbound() < enough);
+    let is_in_handshake = |(id, peer): (&PeerId, &Peer)| {
+        peer.status.is_none() && !peer.is_on_other_network && ctx.is_trusted(id)
+    };
+    let is_rejected = ctx
+        .rejected_at
+        .is_some_and(|at| now < at + REJECTION_MEMORY);
+    has_free_slot && dialer.has_untried(|id| ctx.peers.contains(id))
+        || ctx.peers.iter().any(is_in_handshake)
+        || is_rejected && !ctx.is_restricted()
 }
 
 /// Returns what keeps the node from following the peers that have more work, and whether that

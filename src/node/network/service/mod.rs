@@ -751,6 +751,9 @@ impl Service {
                 self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
                 let _ = reply.send(());
             }
+            Command::LeaseAllowed(time, reply) => {
+                let _ = reply.send(self.allowed.lease_until(ctx.now() + time));
+            }
             #[cfg(test)]
             Command::Panic => panic!("boo in the network"),
         }

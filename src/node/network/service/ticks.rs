@@ -105,6 +105,7 @@ impl Service {
     fn maintain_peers(&mut self, now: Duration) {
         let ctx = &mut self.ctx;
         self.reporter.sample_activity(ctx);
+        self.allowed.check_lease(ctx, &mut self.dialing.dialer);
         dialing::check_mdns_flood(ctx);
         bans::expire(ctx, &mut self.discovery.store, &mut self.dialing.dialer);
         self.dialing.dial_due(ctx, &mut self.discovery);

@@ -105,7 +105,7 @@ pub struct LinkEntry {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PeerEntry {
     pub id: u64,
-    pub(crate) addr: String,
+    pub addr: String,
     pub network: String,
     pub transport: String,
     pub(crate) services: String,

@@ -244,6 +244,20 @@ impl Dialer {
         (self.targets.values()).any(|target| target.source <= Source::OneShot && is_lacking(target))
     }
 
+    /// Whether a peer that was configured or found on the LAN still awaits its first dial.
+    pub(crate) fn has_untried(&self, connected: impl Fn(&PeerId) -> bool) -> bool {
+        let lowest = if self.is_restricted {
+            Source::Allowed
+        } else {
+            Source::Mdns
+        };
+        self.targets.values().any(|target| {
+            target.source <= lowest
+                && !(target.is_tried || target.is_self)
+                && !target.route.peer().is_some_and(|peer| connected(&peer))
+        })
+    }
+
     /// Returns the targets to dial now. The caller must dial each and report the outcome.
     ///
     /// Except in small networks, known and advertised targets share the outbound slots equally by
@@ -371,6 +385,7 @@ impl Dialer {
             return;
         };
         target.in_flight = target.in_flight.saturating_sub(1);
+        target.is_tried |= target.in_flight == 0;
         if target.in_flight == 0 && matches!(target.source, Source::OneShot | Source::Advertised) {
             self.targets.remove(&id);
         } else if target.in_flight == 0 {
@@ -494,6 +509,7 @@ impl Dialer {
     pub(crate) fn connected(&mut self, now: Duration, id: TargetId, peer: PeerId) {
         if let Some(target) = self.targets.get_mut(&id) {
             target.in_flight = target.in_flight.saturating_sub(1);
+            target.is_tried |= target.in_flight == 0;
             target.next = now;
             target.quiet_until = now + FAILURE_LOG_INTERVAL;
             if matches!(target.source, Source::OneShot | Source::Advertised) {

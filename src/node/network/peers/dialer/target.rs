@@ -69,6 +69,8 @@ pub(super) struct Target {
     pub(super) is_self: bool,
     /// Whether the last lookup of this service name failed.
     pub(super) is_unresolved: bool,
+    /// Whether an attempt or a connection has ever ended, in success or in failure.
+    pub(super) is_tried: bool,
     pub(super) failures: u32,
     pub(super) next: Duration,
     /// Attempts in flight.
@@ -92,6 +94,7 @@ impl Target {
             reached: Vec::new(),
             is_self: false,
             is_unresolved: false,
+            is_tried: false,
             failures: 0,
             next: when,
             in_flight: 0,
@@ -207,6 +210,7 @@ impl Target {
 
     /// Schedules the next dial after the last connection to this target's peer has closed.
     pub(super) fn ended(&mut self, now: Duration, reason: DisconnectReason) {
+        self.is_tried = true;
         let pause = match reason {
             DisconnectReason::Lost | DisconnectReason::InboundClosed
                 if self.source == Source::Allowed =>

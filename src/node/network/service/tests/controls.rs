@@ -159,3 +159,22 @@ fn rival_branch_with_equal_work_reaches_the_peer() {
     }
     panic!("no rival branch arrived");
 }
+
+#[test]
+fn rejected_node_is_meeting_its_peer_until_the_list_expires() {
+    let old = Node::with_peers(&[]);
+    old.allow(&[]);
+    let lease = |time| old.runtime.block_on(old.network.lease_allowed_peers(time));
+    assert!(lease(TIMEOUT));
+    let new = Node::with_peers(&[&old]);
+    until("the node is rejected", || {
+        new.warns("closes the connection")
+    });
+    assert!(new.network.diagnosis().is_meeting_peers);
+
+    assert!(lease(Duration::ZERO));
+    until("the list has expired", || new.has_exactly(&[&old]));
+    assert!(!lease(TIMEOUT));
+    old.allow(&[]);
+    assert!(lease(TIMEOUT));
+}

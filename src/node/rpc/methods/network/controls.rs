@@ -35,6 +35,18 @@ pub(super) const SET_ALLOWED_PEERS: Method = Method {
     run: setallowedpeers,
 };
 
+pub(super) const LEASE_ALLOWED_PEERS: Method = Method {
+    name: "leaseallowedpeers",
+    params: &[
+        required("seconds", Kind::Integer, "How long the current list lasts").with_example("20"),
+    ],
+    description: "Quarry: makes the node return to the allowed peers with which it was started, \
+        unless this method or `setallowedpeers` is called again in time. A controller that dies \
+        then leaves no partition behind.",
+    result: "true|false (boolean) false if the list of `setallowedpeers` has expired already",
+    run: leaseallowedpeers,
+};
+
 pub(super) const GET_LINKS: Method = Method {
     name: "getlinks",
     params: &[],
@@ -97,6 +109,12 @@ fn setallowedpeers(call: &Call<'_>) -> RpcResult {
         .transpose()?;
     let done = call.runtime.block_on(network.set_allowed_peers(peers));
     done.map(|()| Value::Null).map_err(invalid)
+}
+
+fn leaseallowedpeers(call: &Call<'_>) -> RpcResult {
+    let seconds: u32 = call.args.integer("seconds")?.unwrap_or_default();
+    let lease = network(call)?.lease_allowed_peers(Duration::from_secs(seconds.into()));
+    Ok(json!(call.runtime.block_on(lease)))
 }
 
 fn allowed_peer(entry: &Value) -> Result<AllowedPeer, RpcError> {

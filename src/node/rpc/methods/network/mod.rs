@@ -107,6 +107,7 @@ pub(crate) static METHODS: &[Method] = &[
     },
     controls::GET_ALLOWED_PEERS,
     controls::SET_ALLOWED_PEERS,
+    controls::LEASE_ALLOWED_PEERS,
     controls::GET_LINKS,
     node_info::GET_NODE_INFO,
     controls::SET_LINKS,

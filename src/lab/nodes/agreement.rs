@@ -1,0 +1,68 @@
+//! The action `wait`: polls the nodes until those that can reach each other agree.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use quarry_core::primitives::{BlockHash, Txid};
+use quarry_node::rpc::results::GetBlockchainInfo;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::Outcome;
+use quarry_sim::model::agreement::{AGREED, NodeView, Wait};
+use serde_json::json;
+
+use super::client::NodeClient;
+use super::parallel::for_each;
+use super::reconciler::{POLL_INTERVAL, Reconciler};
+
+/// Timeout of one call. A frozen node delays the end of a wait by this much.
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) fn wait(reconciler: &Reconciler, wait: Wait) -> Result<Outcome, LabError> {
+    let begin = Instant::now();
+    loop {
+        match sides(reconciler).map_or_else(Some, |sides| wait.obstacle(&sides)) {
+            None => return Ok(Outcome::done(AGREED)),
+            Some(why) if begin.elapsed() >= wait.timeout() => return Err(wait.timed_out(&why)),
+            Some(_) => reconciler.cluster.sleep(POLL_INTERVAL)?,
+        }
+    }
+}
+
+/// Queries the running nodes of each side, or says why that is not possible.
+fn sides(reconciler: &Reconciler) -> Result<Vec<Vec<NodeView<Txid>>>, String> {
+    let cluster = &reconciler.cluster;
+    if !cluster.log.observed(|observed| observed.started) {
+        return Err("the network is still starting".to_owned());
+    }
+    if let Some(node) = cluster.nodes().iter().find(|node| node.is_unresponsive()) {
+        return Err(format!("node {} is not responding", node.number));
+    }
+    let mut views = BTreeMap::new();
+    for view in for_each(&cluster.clients(), view) {
+        let view = view.map_err(|error| error.to_string())?;
+        views.insert(view.node, view);
+    }
+    let sides = reconciler.desired().components(views.keys().copied());
+    let take = |side: &Vec<usize>| side.iter().filter_map(|node| views.remove(node)).collect();
+    Ok(sides.iter().map(take).collect())
+}
+
+fn view(client: &NodeClient) -> Result<NodeView<Txid>, LabError> {
+    let node = client.number;
+    let chain: GetBlockchainInfo =
+        client.get_within("getblockchaininfo", json!([]), CALL_TIMEOUT)?;
+    let mempool = client.get_within("getrawmempool", json!([]), CALL_TIMEOUT)?;
+    // A block in between could take a payment out of the mempool before any other node has it.
+    let tip: BlockHash = client.get_within("getbestblockhash", json!([]), CALL_TIMEOUT)?;
+    if tip != chain.bestblockhash {
+        return Err(LabError::invalid(format!(
+            "the tip of node {node} is still changing"
+        )));
+    }
+    Ok(NodeView {
+        node,
+        height: chain.blocks,
+        tip,
+        mempool,
+    })
+}
