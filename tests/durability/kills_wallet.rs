@@ -120,7 +120,7 @@ impl WalletFixture {
             "{} coins were sent, but {before} were received",
             self.paid
         );
-        self.paid = before;
+        let recorded_before = self.recorded();
         let from = &wallet_template().address;
         let mut command = self.start(&[
             "send",
@@ -156,14 +156,25 @@ impl WalletFixture {
         kill_recoveries(&self.datadir, random, coverage);
         self.datadir.assert_consistent("after a killed send");
         let after = self.balance();
-        let paid = self.paid + u64::from(acknowledged);
+        let recorded = self.recorded();
+        let made = u64::from(acknowledged);
         assert!(
-            (paid..=self.paid + 1).contains(&after),
-            "{} coins were sent before, acknowledged: {acknowledged}, {after} were received",
-            self.paid
+            (recorded_before + made..=recorded_before + 1).contains(&recorded)
+                && (before + made..=recorded).contains(&after),
+            "recorded: {recorded_before}, then {recorded}; received: {before}, then {after}; \
+             acknowledged: {acknowledged}"
         );
         self.paid = after;
         self.assert_intact();
+    }
+
+    /// Counts the payments in the wallet's history. One that was killed before its block is
+    /// delivered by the block of the next.
+    fn recorded(&self) -> u64 {
+        let history = self
+            .datadir
+            .ok(&["wallet", "history", "--json", "--count", "100000"]);
+        history.matches(EXTERNAL_ADDRESS).count() as u64
     }
 
     fn balance(&self) -> u64 {
