@@ -124,7 +124,7 @@ test-fuzz:
 
 test-long: #- Run the long variants of the tests in `make test`
 	@deploy/setup tests browsers
-	QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --ignore-default-filter _long_variant networks_converge
+	QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --ignore-default-filter _long_variant networks_converge _for_a_year
 	$(BROWSER_PYTHON) -m pytest tests/browser -m long
 
 test-electrum: #- Run Electrum and ElectrumX against a node, with the recipe of docs/development.md
@@ -175,7 +175,7 @@ oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACT
 sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (1)
 	@deploy/setup tests
 	QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
-	  $(CARGO) test $(TEST_BUILD) --test sim -- --nocapture _converge
+	  $(CARGO) test $(TEST_BUILD) --lib --test sim -- --nocapture _converge _for_a_year
 
 calibrate: ## Check the symmetry, intervals and theories of results, in CASES (320) random scenarios from seed FIRST (1)
 	@deploy/setup tests
@@ -252,6 +252,11 @@ bench-propagation: #- Measure block propagation through ten nodes; QUARRY_BENCH_
 bench-slow-link: #- Time a 480 KB block over slow links, and count its bytes; QUARRY_BENCH="200kbit line" selects cases
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench slow_link
+
+bench-shared-link: #- Sync from one peer and from eight behind one slow link; needs tc; ARGS="--case 4mbit" selects cases
+	@deploy/setup
+	$(CARGO) build --release --locked
+	unshare -rn python3 -B benches/long_chain/shared_link.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
 
 bench-payments: #- Relay transactions through five nodes; QUARRY_BENCH_RATE (2000, or "most"), QUARRY_BENCH_SECONDS (60)
 	@deploy/setup

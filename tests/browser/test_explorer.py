@@ -88,6 +88,7 @@ def test_every_page_names_the_node_and_fits_the_width(page, node, width):
         ("/", "Overview"),
         ("/blocks", "Blocks"),
         ("/forks", "Forks"),
+        ("/peers", "Peers"),
         ("/block/0", "Block 0"),
         (f"/block/{node.stale}", "Block 106"),
         (f"/tx/{node.lost}", "Transaction"),

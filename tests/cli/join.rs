@@ -97,15 +97,6 @@ fn failed_join_names_its_cause_and_changes_nothing() {
         .run(&["up", "--peer", &invitation])
         .fails(2, &["--join"]);
 
-    let same_name = ["another network named 'club'", "--datadir", &invitation];
-    failed_join(&guest, &invitation, &[]).fails(1, &same_name);
-    guest.run(&["mine", "1"]).ok();
-    fs::remove_file(guest.file("network.toml")).unwrap();
-    failed_join(&guest, &invitation, &[]).fails(1, &same_name);
-
-    let guest = DataDir::new();
-    fs::create_dir(guest.file("club")).unwrap();
-    failed_join(&guest, &invitation, &[]).fails(1, &["holds no readable chain"]);
     drop(hosting);
     let impostor = with_network("dev", 0);
     let (_node, invitation) = up(&impostor, &[]);
@@ -113,6 +104,29 @@ fn failed_join_names_its_cause_and_changes_nothing() {
     impostor
         .run(&["up", "--join", &invitation])
         .fails(1, &["is running", "stop"]);
+}
+
+#[test]
+fn networks_with_one_name_keep_their_own_chains_and_coins() {
+    let (host, guest) = (with_network("mine", 0), with_network("mine", 1));
+    host.run(&["mine", "3"]).ok();
+    guest.run(&["mine", "101"]).ok();
+    let balance = guest.run(&["get-balance"]).ok();
+    let (_hosting, invitation) = up(&host, &[]);
+    let joined = up(&guest, &["--join", &invitation]);
+    wait_for_height(&guest, 3);
+    assert_ne!(guest.run(&["get-balance"]).ok(), balance);
+    guest
+        .run(&["chain", "use", "mine"])
+        .fails(1, &["is running"]);
+    drop(joined);
+
+    let other = format!("mine_{}", &invitation[..16]);
+    guest.run(&["chain", "use", "club"]).fails(2, &[&other]);
+    guest.run(&["chain", "use", "mine"]).ok();
+    assert_eq!(guest.run(&["get-balance"]).ok(), balance);
+    guest.run(&["chain", "use", &other]).ok();
+    assert_eq!(guest.json(&["status"])["height"], 3);
 }
 
 #[test]

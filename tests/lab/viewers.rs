@@ -85,6 +85,14 @@ fn connect(lab: &Lab, request: &str) -> TcpStream {
 #[test]
 fn explorers_are_relayed_read_only() {
     let lab = Lab::start("--nodes 2 --no-mine --block-time 1s");
+    let peers = lab.ok("exec 1 -- peers");
+    let id = peers.split(' ').find(|word| word.starts_with('…')).unwrap();
+    let direct = lab.column("explorer")[0].as_str().unwrap().to_owned();
+    for (root, is_local) in [(direct, true), (format!("{}explorer/1/", lab.url), false)] {
+        let page = text(get(&format!("{root}peers"), &[]));
+        assert!(page.contains(id), "{page}");
+        assert_eq!(page.contains("127.0.0.1"), is_local, "{page}");
+    }
     for words in ["cut", "mine 2 3"] {
         lab.ok(words);
     }

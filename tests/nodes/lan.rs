@@ -145,6 +145,16 @@ impl Lan {
         .expect("the link exists");
     }
 
+    /// Gives a host the address 10.77.0.`last` instead of its present one.
+    pub fn renumber(&self, host: usize, last: u8) {
+        for command in [
+            "-4 addr flush",
+            &format!("addr add 10.77.0.{last}/24 brd +"),
+        ] {
+            ip(&format!("-n {} {command} dev eth0", self.host(host))).unwrap();
+        }
+    }
+
     /// Creates a node in a host's namespace, without starting it.
     pub fn node(&self, host: usize, chain: &str, flags: &[&str]) -> Node {
         Node::new(&["ip", "netns", "exec", &self.host(host)], chain, flags)

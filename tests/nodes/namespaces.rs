@@ -168,3 +168,42 @@ fn duplicate_peer_id_on_the_lan_is_logged() {
         node.stop();
     }
 }
+
+#[test]
+fn node_joins_after_its_inviter_has_moved_and_reconnects_when_it_moves_itself() {
+    let Some(lan) = Lan::new(2) else {
+        return;
+    };
+    let [mut host, mut guest] = [0, 1].map(|at| lan.node(at, "", &["--no-mine"]));
+    host.up(&[]);
+    let invitation = host.call("getnetworkinfo", &[])["invitation"].take();
+    let outdated = invitation.as_str().unwrap().replace(":7667", ":9");
+    guest.up(&["--join", &outdated]);
+    assert!(guest.log().contains("joining through a node on the LAN"));
+    eventually(60, "they are connected", || {
+        guest.call("getconnectioncount", &[]) == 1
+    });
+
+    guest.call("logging", &[r#"["all"]"#]);
+    lan.renumber(1, 99);
+    host.ok(&["mine", "1"]);
+    eventually(60, "the moved node has the block", || guest.height() == 1);
+    let log = guest.log();
+    assert!(log.contains("DEBUG") && !log.contains("ping failed"));
+}
+
+#[test]
+fn status_names_a_busy_mdns_port() {
+    let Some(lan) = Lan::new(1) else {
+        return;
+    };
+    // A QUIC listener does not share its UDP port.
+    let mut holder = lan.node(0, "regtest", &["--quic", "--listen", "0.0.0.0:5353"]);
+    holder.up(&[]);
+    let mut node = lan.node(0, "dev", &["--no-mine"]);
+    node.up(&[]);
+    eventually(60, "the cause is shown", || {
+        node.ok(&["status"])
+            .contains("mDNS cannot use UDP port 5353")
+    });
+}

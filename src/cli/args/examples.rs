@@ -103,8 +103,9 @@ pub(super) const DOCTOR: &str = "Examples:
   quarry doctor
   quarry doctor --chain regtest";
 
-pub(super) const CHAIN: &str = "Example:
-  quarry chain show > mynet.toml";
+pub(super) const CHAIN: &str = "Examples:
+  quarry chain show > mynet.toml
+  quarry chain use dev";
 
 pub(super) const RESTORE_WALLET: &str = "Example:
   quarry restore-wallet --encrypt";

@@ -10,13 +10,13 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Getting started",
         &[
-            "network",
             "up",
             "stop",
             "status",
             "create-wallet",
             "get-balance",
             "send",
+            "network",
         ],
     ),
     (

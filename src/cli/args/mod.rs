@@ -221,7 +221,7 @@ pub(crate) enum Command {
     /// Check the data directory for problems and suggest fixes
     #[command(after_help = examples::DOCTOR)]
     Doctor,
-    /// Show the chain spec, which other nodes need to join this network
+    /// Show the chain spec, or change the default network
     #[command(subcommand, after_help = examples::CHAIN)]
     Chain(ChainCommand),
     /// Restore a wallet from its recovery phrase (prompted for, or read from standard input)
@@ -449,10 +449,15 @@ pub(crate) struct BenchMinerArgs {
 }
 
 /// Subcommands of `chain`.
-#[derive(Debug, Clone, Copy, Subcommand)]
+#[derive(Debug, Subcommand)]
 pub(crate) enum ChainCommand {
     /// Print the chain ID and the chain spec, as TOML that --chain accepts
     Show,
+    /// Make another stored network the default, as after `up --join`
+    Use {
+        /// dev, regtest, or the name of a network's directory in the data directory
+        name: String,
+    },
 }
 
 /// Subcommands of `snapshot`.

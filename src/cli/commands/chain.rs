@@ -1,14 +1,51 @@
-//! The `chain show` command.
+//! The `chain` command.
 
+use itertools::Itertools;
+use quarry_core::util::input::clean;
 use serde_json::json;
 
+use super::default_network::{self, local_name};
 use crate::cli::args::ChainCommand;
 use crate::cli::context::Context;
-use crate::cli::error::CliResult;
+use crate::cli::error::{CliError, CliResult};
+
+pub(super) fn run(context: &Context, command: &ChainCommand) -> CliResult {
+    match command {
+        ChainCommand::Show => show(context),
+        ChainCommand::Use { name } => make_default(context, clean(name)),
+    }
+}
+
+fn make_default(context: &Context, name: &str) -> CliResult {
+    if let Some(chain) = &context.settings.chain {
+        return Err(CliError::Usage(format!(
+            "'{chain}' is selected by --chain, QUARRY_CHAIN or quarry.toml, which overrides the default network; remove that setting"
+        )));
+    }
+    let known: Vec<_> = default_network::known(context).collect();
+    let Some(spec) = known.iter().find(|spec| local_name(context, spec) == name) else {
+        let names = known
+            .iter()
+            .map(|spec| local_name(context, spec))
+            .sorted()
+            .dedup()
+            .join(", ");
+        return Err(CliError::Usage(format!(
+            "unknown network '{name}': expected one of {names}"
+        )));
+    };
+    if *spec != context.spec {
+        default_network::require_stopped(context)?;
+        default_network::replace(context, spec)?;
+    }
+    context.out.show(
+        || json!({ "name": spec.name, "chain_id": spec.chain_id().to_string() }),
+        || default_network::describe(context, spec),
+    )
+}
 
 /// Prints the chain spec as TOML that `--chain` accepts. Derived values are printed as comments.
-pub(super) fn run(context: &Context, command: ChainCommand) -> CliResult {
-    let ChainCommand::Show = command;
+fn show(context: &Context) -> CliResult {
     let spec = &context.spec;
     let (id, genesis, magic) = (
         spec.chain_id(),

@@ -3,6 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_node::network::{SyncProgress, SyncStage};
 use quarry_node::rpc::results::{GetBlockchainInfo, GetNodeInfo};
 use serde_json::json;
 
@@ -11,9 +12,7 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::term::progress;
 use crate::cli::wallet_client::WalletClient;
 
-/// A node that lacks more blocks than this must not pay. Fewer may be withheld, and never arrive.
-const MAX_MISSING_BLOCKS: u32 = 6;
-/// How long such a node may make no progress. It exceeds the time in which a stalled peer is replaced.
+/// How long a node that is behind may make no progress. A stalled peer is replaced sooner.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for the headers of a peer that only claims to be ahead.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
@@ -25,15 +24,26 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Says how far the chain is behind, if it is. What the wallet shows is then partial.
 pub(super) fn lag(chain: &GetBlockchainInfo) -> Option<String> {
-    let GetBlockchainInfo {
-        blocks, headers, ..
-    } = chain;
-    chain
-        .initialblockdownload
-        .then(|| match is_far_behind(chain) {
-            true => format!("the chain is downloaded only up to block {blocks} of {headers}"),
-            false => format!("a peer reports more blocks than the {blocks} that are downloaded"),
-        })
+    let SyncProgress {
+        state,
+        height,
+        target,
+    } = chain.sync?;
+    Some(match state {
+        SyncStage::Synced => return None,
+        SyncStage::Claimed => {
+            format!("a peer reports more blocks than the {height} that are downloaded")
+        }
+        SyncStage::BelowMinimumWork => {
+            "the chain has less work than --minimum-chain-work".to_owned()
+        }
+        _ if height < target => {
+            format!("the chain is downloaded only up to block {height} of {target}")
+        }
+        SyncStage::Downloading | SyncStage::Stalled => {
+            "a chain with more work is not downloaded yet".to_owned()
+        }
+    })
 }
 
 /// Says why what the wallet shows may differ from what the network knows, as the end of a sentence.
@@ -56,8 +66,11 @@ pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Op
     }
 }
 
-const fn is_far_behind(chain: &GetBlockchainInfo) -> bool {
-    chain.headers.saturating_sub(chain.blocks) > MAX_MISSING_BLOCKS
+/// Whether more than a peer's claim says that the node is behind. It must not pay then.
+fn is_far_behind(chain: &GetBlockchainInfo) -> bool {
+    chain
+        .sync
+        .is_some_and(|sync| sync.is_behind() && sync.state != SyncStage::Claimed)
 }
 
 /// Waits until the node has the blocks that it knows of, because they may spend the wallet's coins.
@@ -93,20 +106,21 @@ pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult {
             (false, false) if stalled >= LAST_BLOCKS_TIMEOUT => break,
             _ => {}
         }
-        if let Some(lag) = lag(&chain) {
+        if let Some((lag, sync)) = lag(&chain).zip(chain.sync) {
             let bar = bar.get_or_insert_with(|| {
                 context
                     .out
                     .note(format_args!("note: waiting, because {lag}"));
-                progress::blocks("Downloading", chain.headers.into())
+                progress::blocks("Downloading", sync.target.into())
             });
-            bar.set_length(chain.headers.into());
-            bar.set_position(chain.blocks.into());
+            bar.set_length(sync.target.into());
+            bar.set_position(sync.height.into());
         }
         sleep(POLL_INTERVAL);
         let before = std::mem::replace(&mut chain, wallet.chain()?);
         // The blocks that a node without peers mines itself are no progress.
-        let has_changed = (chain.blocks, chain.headers) != (before.blocks, before.headers);
+        let position = |chain: &GetBlockchainInfo| (chain.sync.map(|it| it.height), chain.headers);
+        let has_changed = position(&chain) != position(&before);
         if has_changed && (is_far_behind(&before) || is_far_behind(&chain)) && wallet.has_peer() {
             (target, last_progress) = (chain.headers, Instant::now());
         }

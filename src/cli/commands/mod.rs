@@ -5,6 +5,7 @@ mod bench_miner;
 mod blocks;
 mod chain;
 mod consolidate;
+mod default_network;
 mod doctor;
 mod download;
 mod health;
@@ -142,7 +143,7 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
         Command::ImportBlocks(args) => blocks::import(context, args),
         Command::ExportBlocks(args) => blocks::export(context, args),
         Command::VerifyChain(args) => verify::run(context, args.full),
-        Command::Chain(command) => chain::run(context, *command),
+        Command::Chain(command) => chain::run(context, command),
         Command::Health => health::run(context),
         Command::BenchMiner(args) => bench_miner::run(context, args),
         Command::Reindex(args) => reindex::run(context, args.salvage),

@@ -75,13 +75,22 @@ fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
     })
 }
 
-/// Resolves a peer number to the ID of that connected peer. Any other text is returned unchanged.
+/// Resolves a peer number or a shortened ID to the ID of that connected peer. Any other text is
+/// returned unchanged.
 fn id_of(context: &Context, client: &Client, peer: &str) -> CliResult<String> {
+    let peers = call(client, "getpeerinfo", json!([]))?;
+    let peers: Vec<PeerEntry> = client.parse("getpeerinfo", &peers).or_fail()?;
+    let short = format!("…{}", peer.trim_start_matches(['…', '.']));
+    let named: Vec<_> = peers
+        .iter()
+        .filter(|it| format::peer_id(&it.peerid) == short)
+        .collect();
+    if let [only] = named[..] {
+        return Ok(only.peerid.clone());
+    }
     let Ok(number) = peer.parse::<u64>() else {
         return Ok(peer.to_owned());
     };
-    let peers = call(client, "getpeerinfo", json!([]))?;
-    let peers: Vec<PeerEntry> = client.parse("getpeerinfo", &peers).or_fail()?;
     let found = peers.into_iter().find(|peer| peer.id == number);
     found.map(|peer| peer.peerid).ok_or_else(|| {
         CliError::Failure(format!(
@@ -101,8 +110,8 @@ fn list(context: &Context, client: &Client) -> CliResult {
         return context.out.line("no peers");
     }
     context.out.line(format_args!(
-        "{:>3}  {:<36} {:<6} {:<7} {:>14} {:>8} {:>8} {:>5} {:>9} {:>9}  SOFTWARE",
-        "NO", "ADDRESS", "DIR", "VIA", "AGE", "PING", "HEIGHT", "SCORE", "RECEIVED", "SENT"
+        "{:>3}  {:<7}  {:<36} {:<6} {:<7} {:>14} {:>8} {:>8} {:>5} {:>9} {:>9}  SOFTWARE",
+        "NO", "ID", "ADDRESS", "DIR", "VIA", "AGE", "PING", "HEIGHT", "SCORE", "RECEIVED", "SENT"
     ))?;
     let now = unix_now();
     for peer in peers {
@@ -122,8 +131,9 @@ fn row(peer: &PeerEntry, now: u64) -> String {
         |seconds| format!("{:.0} ms", seconds * 1000.0),
     );
     format!(
-        "{:>3}  {:<36} {direction:<6} {:<7} {:>14} {ping:>8} {:>8} {:>5.0} {:>9} {:>9}  {}",
+        "{:>3}  {}  {:<36} {direction:<6} {:<7} {:>14} {ping:>8} {:>8} {:>5.0} {:>9} {:>9}  {}",
         peer.id,
+        format::peer_id(&peer.peerid),
         peer.multiaddress,
         peer.transport,
         format::duration(now.saturating_sub(peer.conntime)),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use quarry_core::primitives::{BlockHash, BlockHeader, Decode, unix_now};
 use quarry_core::util::format;
 use quarry_node::miner::AutoMining;
+use quarry_node::network::SyncProgress;
 use quarry_node::node::{Endpoints, OfflineChain};
 use quarry_node::rpc::results::{
     GetBlockchainInfo, GetMempoolInfo, GetMiningInfo, GetMiningStatus, GetNetworkInfo, GetNodeInfo,
@@ -40,6 +41,7 @@ struct NodeStatus {
     warnings: Vec<String>,
     mempool: usize,
     headers: u32,
+    sync: Option<SyncProgress>,
     /// The result of `getmininginfo`, exactly as the node sent it.
     mining: Value,
     /// The `miner` object of `mining`.
@@ -113,6 +115,7 @@ fn online_status(client: &Client) -> CliResult<Status> {
             warnings: network.warnings,
             mempool: mempool.size,
             headers: chain.headers,
+            sync: chain.sync,
             mining,
             miner,
             mocktime: info.as_ref().and_then(|info| info.mocktime),
@@ -159,8 +162,8 @@ fn format_text(context: &Context, status: &Status) -> String {
             rows.push(("Mempool", format::count(mempool_size, "transaction")));
         }
     }
-    let headers = status.node.as_ref().map(|node| node.headers.into());
-    rows.push(("Height", progress(status.height, headers)));
+    let sync = status.node.as_ref().and_then(|node| node.sync);
+    rows.push(("Height", progress(status.height, sync)));
     rows.push(("Tip", format!("{}, {age}", status.tip)));
     let warnings = status.node.iter().flat_map(|node| &node.warnings);
     rows.extend(warnings.map(|warning| ("Warning", warning.to_owned())));
@@ -191,6 +194,11 @@ fn mining(node: &NodeStatus) -> String {
         payout: None,
     };
     match auto.describe() {
+        None if node.miner.address.is_some()
+            && node.sync.is_some_and(SyncProgress::pauses_mining) =>
+        {
+            "paused until the node has synced".to_owned()
+        }
         Some(auto) if node.miner.address.is_none() => auto,
         Some(auto) => format!("{}; {auto}", miner(&node.miner)),
         None => miner(&node.miner),
@@ -208,27 +216,38 @@ fn miner(miner: &GetMiningStatus) -> String {
     )
 }
 
-/// Formats the block height, with the sync progress if the best header chain is longer.
-fn progress(height: u32, headers: Option<u64>) -> String {
-    let height = u64::from(height);
-    match headers {
-        Some(known) if known > height => {
-            format!("{height} of {known} ({} %)", height * 100 / known)
-        }
-        Some(_) | None => height.to_string(),
+/// Formats the block height, with the sync progress if the node is behind.
+fn progress(height: u32, sync: Option<SyncProgress>) -> String {
+    match sync.filter(|sync| sync.is_behind()) {
+        Some(sync) => format!("{height}; {sync}"),
+        None => height.to_string(),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use quarry_node::network::SyncStage;
+
     use super::*;
 
     #[test]
-    fn height_shows_sync_progress_while_behind_the_headers() {
+    fn height_shows_sync_progress_while_behind() {
         assert_eq!(progress(5, None), "5");
-        assert_eq!(progress(5, Some(5)), "5");
-        assert_eq!(progress(0, Some(0)), "0");
-        assert_eq!(progress(999, Some(1_000)), "999 of 1000 (99 %)");
+        let shown = |state| {
+            progress(
+                999,
+                Some(SyncProgress {
+                    state,
+                    height: 999,
+                    target: 1_000,
+                }),
+            )
+        };
+        assert_eq!(shown(SyncStage::Synced), "999");
+        assert_eq!(
+            shown(SyncStage::Downloading),
+            "999; syncing blocks, 999 of 1000 (99 %)"
+        );
     }
 
     #[test]

@@ -1,30 +1,58 @@
 //! The addresses at which other machines can reach this one.
 
-use std::net::{IpAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+
+use if_addrs::IfAddr;
 
 /// Whether a socket that does not listen can hold a port which it shares through `SO_REUSEPORT`. Linux
 /// gives connections only to the listeners. macOS can choose the idle socket, and then drops them.
 pub const CAN_RESERVE_PORTS: bool = cfg!(target_os = "linux");
 
+/// Returns the address from which this machine would send to `remote`.
+pub fn source_for(remote: IpAddr) -> Option<IpAddr> {
+    let any: IpAddr = match remote {
+        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    // Connecting a UDP socket selects a route and sends nothing.
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect((remote, 9)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
+/// Returns this machine's addresses on the default routes, with IPv4 first.
+pub fn on_default_routes() -> impl Iterator<Item = IpAddr> {
+    // Both addresses are reserved for documentation, so only a default route leads to them.
+    let outside = [
+        [203, 0, 113, 1].into(),
+        [0x2001, 0xdb8, 0, 0, 0, 0, 0, 1].into(),
+    ];
+    outside.into_iter().filter_map(source_for)
+}
+
+/// Whether `ip` is link-local, or in the subnet of one of this machine's interfaces.
+pub fn is_on_link(ip: IpAddr) -> bool {
+    if matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local()) {
+        return true;
+    }
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+    interfaces
+        .iter()
+        .any(|interface| match (&interface.addr, ip) {
+            (IfAddr::V4(own), IpAddr::V4(ip)) => own.ip & own.netmask == ip & own.netmask,
+            (IfAddr::V6(own), IpAddr::V6(ip)) => own.ip & own.netmask == ip & own.netmask,
+            _ => false,
+        })
+}
+
 /// Returns this machine's addresses, best first: those on the default routes, then those of any
 /// interface. In both groups, IPv4 comes first. Link-local IPv6 addresses are left out, because
 /// they are unusable without the name of an interface.
 pub fn own_addresses() -> Vec<IpAddr> {
-    // Connecting a UDP socket selects a route and sends nothing. Both addresses are reserved for
-    // documentation, so only a default route leads to them.
-    let routes = [
-        ("0.0.0.0:0", "203.0.113.1:9"),
-        ("[::]:0", "[2001:db8::1]:9"),
-    ];
-    let routed = routes.into_iter().filter_map(|(any, outside)| {
-        let socket = UdpSocket::bind(any).ok()?;
-        socket.connect(outside).ok()?;
-        Some(socket.local_addr().ok()?.ip())
-    });
     let mut interfaces = if_addrs::get_if_addrs().unwrap_or_default();
     interfaces.retain(if_addrs::Interface::is_oper_up);
     interfaces.sort_by_key(|interface| interface.ip().is_ipv6());
-    routed
+    on_default_routes()
         .chain(interfaces.iter().map(if_addrs::Interface::ip))
         .filter(|ip| !ip.is_unspecified() && !ip.is_loopback())
         .filter(|ip| !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local()))

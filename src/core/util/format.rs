@@ -73,6 +73,11 @@ pub fn tail(hash: &str) -> &str {
     &hash[hash.len().saturating_sub(12)..]
 }
 
+/// Shortens a peer ID to its end, because all IDs begin alike.
+pub fn peer_id(id: &str) -> String {
+    format!("…{}", id.get(id.len().saturating_sub(6)..).unwrap_or(id))
+}
+
 /// Formats a number with `decimals` decimals, or with more if it needs them for `digits` significant
 /// digits. A very small number gets an exponent.
 pub fn significant(value: f64, decimals: usize, digits: usize) -> String {

@@ -166,6 +166,16 @@ impl ChainReader {
         self.shared.block_index().len()
     }
 
+    /// Returns up to `count` headers that end at the tip, oldest first, without the genesis block.
+    pub(crate) fn recent_headers(&self, count: usize) -> Vec<BlockHeader> {
+        let parent = |info: &HeaderInfo| self.header_info(&info.header.prev_block);
+        let chain = std::iter::successors(self.header_info(&self.tip().hash), parent);
+        let chain = chain.take_while(|info| info.height > 0).take(count);
+        let mut headers: Vec<_> = chain.map(|info| info.header).collect();
+        headers.reverse();
+        headers
+    }
+
     /// The hash of the active chain's block at a height.
     pub fn hash_at(&self, height: u32) -> Option<BlockHash> {
         self.shared.block_index().active_at(height)

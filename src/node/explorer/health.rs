@@ -5,13 +5,9 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::StatusCode;
 
-use crate::network::sync::SyncState;
-use crate::network::{Diagnosis, NetworkHandle};
+use crate::network::{Diagnosis, NetworkHandle, SyncStage};
 
 use super::site::Site;
-
-/// Number of blocks by which the node may trail its sync target and still be ready.
-const MAX_BLOCKS_BEHIND: u32 = 2;
 
 pub(super) async fn healthy() -> &'static str {
     "healthy\n"
@@ -39,22 +35,13 @@ pub(super) fn why_not_ready(site: &Site) -> Option<String> {
     if let Some(reason) = peer_problem(&diagnosis, site.config.expects_peers && status.peers == 0) {
         return Some(reason);
     }
-    match status.sync {
-        SyncState::Headers { height, target }
-            if target > height.saturating_add(MAX_BLOCKS_BEHIND) =>
-        {
-            Some(format!("syncing headers, {height} of {target}"))
-        }
-        SyncState::Blocks { height, target }
-            if target > height.saturating_add(MAX_BLOCKS_BEHIND) =>
-        {
-            Some(format!("syncing blocks, {height} of {target}"))
-        }
-        SyncState::Headers { .. }
-        | SyncState::Blocks { .. }
-        | SyncState::Alone
-        | SyncState::Synced { .. } => None,
-    }
+    // A user of the library gives the explorer only the status.
+    let Some(network) = &site.config.network else {
+        return status.sync.is_behind().then(|| "syncing".to_owned());
+    };
+    // A miner that withholds its blocks must not take the node out of service.
+    let progress = network.sync_progress(site.reader());
+    (progress.is_behind() && progress.state != SyncStage::Stalled).then(|| progress.to_string())
 }
 
 /// Names the cause if the node cannot follow its peers, or `lacks_peers` that it should have.

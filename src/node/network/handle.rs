@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quarry_core::primitives::ChainId;
+use quarry_core::primitives::{ChainId, Work};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::controls::{AllowedPeer, ControlError, Controls, LinkRule, check_length};
@@ -16,7 +16,10 @@ use super::info::{
 use super::invitation::Invitation;
 use super::limits::UPNP_TIMEOUT;
 use super::peers::BanTarget;
+use super::sync::PeerChains;
+use super::sync_progress::SyncProgress;
 use super::transport::{Bandwidth, ByteCounts, Shaper};
+use crate::chain::ChainReader;
 
 /// A command from a [`NetworkHandle`] to the network task.
 #[derive(Debug)]
@@ -49,6 +52,9 @@ pub(super) enum Command {
     SetAllowed(Option<Vec<AllowedPeer>>, oneshot::Sender<()>),
     /// Let that list expire after this time. Replies false if it has expired already.
     LeaseAllowed(Duration, oneshot::Sender<bool>),
+    /// Use up the quota for blocks outside the best chain, which would take a test 8,192 blocks.
+    #[cfg(test)]
+    ExhaustSideBlocks,
     /// Panic, to test task supervision.
     #[cfg(test)]
     Panic,
@@ -79,6 +85,8 @@ pub struct NetworkHandle {
     pub(super) commands: mpsc::Sender<Command>,
     pub(super) status: watch::Receiver<NetworkStatus>,
     pub(super) diagnosis: watch::Receiver<Diagnosis>,
+    pub(super) peer_chains: watch::Receiver<PeerChains>,
+    pub(super) minimum_work: Work,
     pub(super) local_peer_id: String,
     pub(super) chain_id: ChainId,
     pub(super) listen: Arc<[SocketAddr]>,
@@ -111,6 +119,12 @@ impl NetworkHandle {
     #[doc(hidden)]
     pub fn diagnosis(&self) -> Diagnosis {
         self.diagnosis.borrow().clone()
+    }
+
+    /// Returns how far `chain`, which is that of this node, is behind the network.
+    pub(crate) fn sync_progress(&self, chain: &ChainReader) -> SyncProgress {
+        let peers = *self.peer_chains.borrow();
+        SyncProgress::of(chain, peers, self.minimum_work)
     }
 
     pub(crate) fn counters(&self) -> &Counters {

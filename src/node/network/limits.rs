@@ -24,7 +24,7 @@ pub(super) const INBOUND_OVERFLOW: u32 = 4;
 /// Maximum connections per peer. Both sides may dial at once, and a restarted peer may reconnect
 /// before we notice that its old connection is dead.
 pub(super) const MAX_PER_PEER: u32 = 2;
-/// Maximum inbound connections with an unfinished transport handshake.
+/// Maximum inbound connections with an unfinished transport handshake. One more ends the oldest.
 pub(super) const MAX_PENDING_INBOUND: u32 = 32;
 /// Maximum concurrent dials.
 pub(super) const MAX_PENDING_OUTBOUND: u32 = 16;
@@ -143,8 +143,8 @@ pub(super) fn mempool_quota() -> TokenBucket {
     TokenBucket::new(10, Duration::from_secs(10))
 }
 
-/// Per-peer quota for address requests: one per [`ADDRESSES_PERIOD`]. It prevents request floods
-/// and scraping of the address book.
+/// Per-peer quota for address requests: one per [`ADDRESSES_PERIOD`]. It prevents request floods.
+/// Repeating a request reveals no more of the address book, because the sample stays the same.
 pub(super) fn addresses_quota() -> TokenBucket {
     TokenBucket::new(1, ADDRESSES_PERIOD)
 }
@@ -166,8 +166,17 @@ pub(super) fn side_blocks_quota() -> TokenBucket {
     TokenBucket::new(64 << 20, Duration::from_secs(3_600))
 }
 
+/// Least bytes charged to [`side_blocks_quota`], because each header also stays in memory.
+pub(super) const MIN_SIDE_BLOCK_COST: usize = 8 << 10;
+
+/// Node-wide quota, in bytes, for serving old blocks to untrusted peers. A lower one would stall
+/// the first sync of a few friends.
+pub(super) fn old_blocks_quota() -> TokenBucket {
+    TokenBucket::new(16 << 30, Duration::from_secs(86_400))
+}
+
 /// Period of [`addresses_quota`].
-pub(super) const ADDRESSES_PERIOD: Duration = Duration::from_secs(300);
+pub(super) const ADDRESSES_PERIOD: Duration = Duration::from_secs(15);
 
 /// Time without a response after which a request counts as stalled, and other peers are tried too.
 /// A longer one lets a peer that withholds a block delay it for longer.

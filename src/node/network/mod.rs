@@ -13,6 +13,7 @@
 //! | `req_resp` | request-response framing and the response memory budget |
 //! | `progress` | whether a response is still arriving |
 //! | [`sync`] | headers-first chain sync and mempool sync, as pure state machines |
+//! | `sync_progress` | how far the node is behind, for the rest of the node |
 //! | `compact` | compact block reconstruction, as a pure state machine |
 //! | `service` | the event loop and the components that it drives |
 //! | `controls` | allowed peers and link rules, as flags and RPC give them |
@@ -42,6 +43,7 @@ mod progress;
 mod req_resp;
 mod service;
 mod spec_fetch;
+mod sync_progress;
 #[cfg(test)]
 mod testing;
 mod transport;
@@ -56,7 +58,8 @@ pub use handle::NetworkHandle;
 pub use info::{AddedPeer, BanInfo, KnownPeer, NetworkMetrics, NetworkStatus, PeerInfo};
 pub(crate) use info::{Counters, Diagnosis, PeerDetails};
 pub use invitation::Invitation;
-pub use spec_fetch::{FetchError, fetch_spec};
+pub use spec_fetch::{FetchError, fetch_spec, fetch_spec_on_lan};
+pub use sync_progress::{SyncProgress, SyncStage};
 
 pub use discovery::{check_peers_file, has_had_peers};
 pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};

@@ -61,6 +61,11 @@ impl ResponseMeter {
         }
     }
 
+    /// The bytes that had arrived at the last [`Self::update`].
+    pub(crate) const fn received(&self) -> usize {
+        self.received
+    }
+
     /// Accounts for the bytes that have arrived since the last call. Returns `None` if the response
     /// is behind. Flow control pauses a response for a `round_trip` at a time.
     pub(crate) fn update(&mut self, now: Duration, round_trip: Duration) -> Option<Progress> {

@@ -2,18 +2,20 @@
 
 use std::io::ErrorKind;
 use std::path::Path;
+use std::time::Duration;
 
-use futures::StreamExt;
+use futures::{Stream, StreamExt, stream};
 use libp2p::core::transport::timeout::TransportTimeout;
 use libp2p::identity::Keypair;
 use libp2p::request_response::{self, Message, OutboundFailure, ProtocolSupport};
-use libp2p::swarm::{self, NetworkBehaviour, SwarmEvent};
-use libp2p::{Multiaddr, Swarm, Transport as _};
+use libp2p::swarm::{self, NetworkBehaviour, SwarmEvent, ToSwarm};
+use libp2p::{Multiaddr, PeerId, Swarm, Transport as _, mdns};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::ChainId;
 use tokio::net::lookup_host;
+use tokio::time::sleep;
 
-use super::discovery::{Route, is_quic, socket_address};
+use super::discovery::{MdnsIpv6, Route, is_from_lan, is_quic, socket_address, strip_peer_id};
 use super::limits::DIAL_TIMEOUT;
 use super::req_resp::{Codec, info};
 use super::transport::{self, Bandwidth, NetworkKey, Shaper, why_unreachable};
@@ -22,6 +24,9 @@ use crate::wire::Protocol;
 
 /// Addresses of one DNS name that are tried, one after the other.
 const MAX_ADDRESSES: usize = 4;
+/// Time for the nodes of the LAN to respond to mDNS, and the number of them that are tried.
+const LAN_TIME: Duration = Duration::from_secs(2);
+const MAX_LAN_NODES: usize = 64;
 
 /// Why the node of an invitation has not supplied the chain spec.
 #[derive(Debug, thiserror::Error)]
@@ -81,6 +86,41 @@ pub async fn fetch_spec(
     }
     reasons.dedup();
     Err(FetchError::Unreachable(reasons.join("; ")))
+}
+
+/// Returns the chain spec from any node of the LAN that has it. The chain ID authenticates it.
+pub async fn fetch_spec_on_lan(
+    chain: &ChainId,
+    network_key_file: Option<&Path>,
+) -> Option<ChainSpec> {
+    let network_key = network_key_file.map(NetworkKey::load).transpose().ok()?;
+    let by_ipv4 = mdns::tokio::Behaviour::new(mdns::Config::default(), PeerId::random()).ok()?;
+    let specs = stream::select(
+        announced(by_ipv4),
+        announced(MdnsIpv6::new(PeerId::random())),
+    )
+    .take_until(sleep(LAN_TIME))
+    .take(MAX_LAN_NODES)
+    .map(|address| request(chain, address, network_key.as_ref()))
+    .buffer_unordered(MAX_LAN_NODES)
+    .filter_map(async |spec| spec.ok().filter(|spec| spec.chain_id() == *chain));
+    std::pin::pin!(specs).next().await
+}
+
+/// Returns the TCP addresses that an mDNS behaviour finds.
+fn announced(
+    mut mdns: impl NetworkBehaviour<ToSwarm = mdns::Event>,
+) -> impl Stream<Item = Multiaddr> {
+    stream::poll_fn(move |context| mdns.poll(context).map(Some)).flat_map(|event| {
+        let found = match event {
+            ToSwarm::GenerateEvent(mdns::Event::Discovered(found)) => found,
+            _ => Vec::new(),
+        };
+        let addresses = found
+            .into_iter()
+            .map(|(_, address)| strip_peer_id(&address));
+        stream::iter(addresses.filter(|address| is_from_lan(address) && !is_quic(address)))
+    })
 }
 
 /// Connects with a temporary identity. The timeouts of the dial and the request end the loop.

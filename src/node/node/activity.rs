@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, BlockHash, PubkeyHash, Transaction, Txid};
+use quarry_core::util::format;
 use tokio::sync::broadcast::Receiver;
 use tokio::task::block_in_place;
 use tokio_util::sync::CancellationToken;
@@ -107,10 +108,10 @@ impl ActivityWatch {
 
     async fn peer_changes(&mut self) -> Vec<Activity> {
         let peers = self.node.network().peers().await.into_iter().map(|peer| {
-            let end = &peer.peer_id[peer.peer_id.len().saturating_sub(6)..];
+            let end = format::peer_id(&peer.peer_id);
             // The multiaddr starts with /ip4/IP or /ip6/IP.
             let at = peer.address.split('/').nth(2).unwrap_or_default();
-            let name = format!("…{end} at {at}");
+            let name = format!("{end} at {at}");
             (peer.peer_id, name)
         });
         let before = std::mem::replace(&mut self.peers, peers.collect());

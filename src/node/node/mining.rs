@@ -1,7 +1,7 @@
 //! Pauses mining while the node is behind the network, because blocks mined on an old tip only
 //! create forks.
 //!
-//! Mining is paused while blocks are being downloaded (`SyncState::Blocks`). Headers with more work
+//! Mining is paused while blocks are being downloaded (`SyncProgress`). Headers with more work
 //! do not pause it for long if their blocks never arrive: the sender may have left or be
 //! withholding them, and the chain must keep growing.
 //!
@@ -16,6 +16,7 @@ use quarry_core::util::log;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use crate::chain::ChainReader;
 use crate::miner::{MinerHandle, StratumHandle};
 use crate::network::NetworkHandle;
 use crate::network::sync::SyncState;
@@ -28,8 +29,8 @@ const MDNS_TIME: Duration = Duration::from_millis(1500);
 /// How long after startup peers may delay mining by rejecting the node, or by announcing more
 /// blocks than they deliver. An attached lab admits a new node well within this time.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
-/// Interval at which the end of the startup delay is checked.
-const STARTUP_POLL: Duration = Duration::from_millis(100);
+/// Interval at which the end of a pause is checked.
+const PAUSE_POLL: Duration = Duration::from_millis(100);
 
 /// Stops the miner threads when dropped, including on a panic or an early return. Nothing else
 /// stops them, and shutdown joins them.
@@ -95,6 +96,7 @@ pub(super) async fn gate(
     miner: StopOnDrop,
     stratum: Option<StratumHandle>,
     network: NetworkHandle,
+    chain: ChainReader,
     expected: ExpectedPeers,
     cancel: CancellationToken,
 ) -> Result<(), Infallible> {
@@ -112,7 +114,7 @@ pub(super) async fn gate(
             let is_meeting_peers = network.diagnosis().is_meeting_peers;
             let sync = status.borrow_and_update().sync;
             delay = delay.filter(|delay| delay.lasts(&sync, is_meeting_peers, began.elapsed()));
-            let may_work = delay.is_none() && !sync.is_initial_block_download();
+            let may_work = delay.is_none() && !network.sync_progress(&chain).pauses_mining();
             if works != Some(may_work) {
                 if mines {
                     miner.set_enabled(may_work);
@@ -135,7 +137,7 @@ pub(super) async fn gate(
                 changed = status.changed() => if changed.is_err() {
                     break;
                 },
-                () = sleep(STARTUP_POLL), if delay.is_some() => {}
+                () = sleep(PAUSE_POLL), if !may_work => {}
             }
         }
     }

@@ -21,7 +21,7 @@ use super::tasks::{TaskError, TaskExit, Tasks};
 use crate::chain::{ChainHandle, SettableClock, Tip};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
-use crate::network::{NetworkHandle, NetworkStatus};
+use crate::network::{NetworkHandle, NetworkStatus, SyncProgress};
 use crate::rpc::{ClockChange, Cookie, NodeFile, Restart};
 use crate::wallet_service::WalletService;
 
@@ -161,6 +161,22 @@ impl NodeView {
     #[doc(hidden)]
     pub fn spendable(&self, hash: &PubkeyHash) -> io::Result<Amount> {
         funding::spendable(self.chain.reader(), hash)
+    }
+
+    #[doc(hidden)]
+    pub fn sync_progress(&self) -> SyncProgress {
+        self.network.sync_progress(self.chain.reader())
+    }
+
+    /// Returns the seconds between the last `count` blocks and their parents, without the genesis
+    /// block, whose time is arbitrary.
+    #[doc(hidden)]
+    pub fn block_intervals(&self, count: usize) -> Vec<u32> {
+        let headers = self.chain.reader().recent_headers(count + 1);
+        headers
+            .windows(2)
+            .map(|pair| pair[1].time.saturating_sub(pair[0].time))
+            .collect()
     }
 
     /// Returns the mock time, if one is set.
@@ -434,7 +450,15 @@ mod tests {
                 mdns: false,
                 has_chain: false,
             };
-            drop(gate(miner, None, network, expected, node.stop_token()));
+            let chain = node.parts.chain.reader().clone();
+            drop(gate(
+                miner,
+                None,
+                network,
+                chain,
+                expected,
+                node.stop_token(),
+            ));
             let error = run_until_failure(node).await;
             let NodeError::Task { task, reason } = &error else {
                 panic!("{error}");

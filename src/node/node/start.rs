@@ -415,7 +415,14 @@ impl Starting<'_> {
             mdns: self.config.mdns,
             has_chain: self.chain.reader().tip().height > 0,
         };
-        let gate = mining::gate(miner, stratum, network, expected, self.cancel.clone());
+        let gate = mining::gate(
+            miner,
+            stratum,
+            network,
+            self.chain.reader().clone(),
+            expected,
+            self.cancel.clone(),
+        );
         self.tasks.spawn("mining gate", gate);
     }
 

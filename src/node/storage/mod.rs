@@ -36,6 +36,7 @@ mod derived;
 mod error;
 mod index;
 mod keys;
+mod location;
 mod options;
 mod records;
 mod store;
@@ -51,6 +52,7 @@ pub use error::{StorageError, mentions_disk_failure};
 pub(crate) use index::{
     AddressEntry, AddressTotals, HashPart, IndexBatch, IndexStore, IndexedTx, TxPosition,
 };
+pub(crate) use location::{network_path, path_by_id};
 #[cfg(test)]
 pub(crate) use options::clear_block_cache;
 pub(crate) use records::{BlockSummary, ListedHeader};

@@ -108,7 +108,9 @@ impl Fate {
 
 /// Whether the wallet has seen all known blocks, and the last one is not older than `time`.
 fn has_passed(context: &WalletContext, open: &OpenWallet<'_>, time: u64) -> bool {
-    context.reader().best_header().height <= open.tx_store.tip().1
+    let (best, tip) = (context.reader().best_header(), context.reader().tip());
+    best.chainwork <= tip.chainwork
+        && tip.height <= open.tx_store.tip().1
         && tip_time(context, open) >= time
 }
 

@@ -15,7 +15,7 @@ use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::rescan;
 use crate::IS_FOR_TESTS;
-use crate::storage::{self, StorageError, TableDb, mentions_disk_failure};
+use crate::storage::{self, StorageError, TableDb, mentions_disk_failure, network_path};
 use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
 
 /// The directory of the indexes, within that of a network.
@@ -40,8 +40,7 @@ impl Index {
         let name = wallet.path().strip_prefix(data_dir);
         let name = name.expect("the service loads only the wallets of its data directory");
         Self {
-            dir: data_dir
-                .join(&spec.name)
+            dir: network_path(data_dir, spec)
                 .join(INDEX_DIRECTORY)
                 .join(name.with_extension("db")),
             identity: [

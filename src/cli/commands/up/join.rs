@@ -3,22 +3,21 @@
 //! The network becomes the default through `network.toml`. The peer and the network key go to a
 //! configuration file in the network's directory. Nothing is written until every check has passed.
 
-use std::fs;
 use std::io;
-use std::path::{self, Path, PathBuf};
+use std::path::{self, Path};
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::os::files::{Readers, create_private_dir_all, write_atomic};
-use quarry_node::network::{FetchError, Invitation, check_network_key, fetch_spec};
+use quarry_core::os::files::{Readers, write_atomic};
+use quarry_node::network::{
+    FetchError, Invitation, check_network_key, fetch_spec, fetch_spec_on_lan,
+};
 use quarry_node::node::{DataDir, NetworkDir, NodeSettings, shell_word};
-use quarry_node::rpc::Client;
 
+use crate::cli::commands::default_network;
 use crate::cli::context::{Context, quarry_command};
 use crate::cli::error::{CliError, CliResult, Context as _};
 
 const JOINED_FILE: &str = "joined.toml";
-/// The copy of a chain spec that is no longer the default.
-const SPEC_FILE: &str = "network.toml";
 
 /// Returns the chain spec of the network that the node is to run.
 pub(in crate::cli::commands) fn join(
@@ -27,13 +26,7 @@ pub(in crate::cli::commands) fn join(
 ) -> CliResult<ChainSpec> {
     check_selection(context, invitation)?;
     let datadir = &context.selected;
-    let stored = datadir
-        .network_paths()
-        .filter_map(|path| spec_in(datadir, &path));
-    let mut known = [context.spec.clone(), ChainSpec::dev(), ChainSpec::regtest()]
-        .into_iter()
-        .chain(stored);
-    let known = known.find(|spec| spec.chain_id() == invitation.chain_id);
+    let known = default_network::known(context).find(|spec| spec.chain_id() == invitation.chain_id);
     // A file that cannot be read is about to be replaced.
     let before = known
         .as_ref()
@@ -50,24 +43,14 @@ pub(in crate::cli::commands) fn join(
     let spec = match known {
         // A service that always passes the flag must also start while that node is down.
         Some(spec) if is_repeated => spec,
-        known => fetch(invitation, key.as_deref(), known)?,
+        known => fetch(context, invitation, key.as_deref(), known)?,
     };
     if spec != context.spec {
-        check_name(context, invitation, &spec)?;
-        let what = format!("write {}", datadir.spec_file().display());
-        let previous = make_default(context, &spec).or_fail_to(what)?;
+        default_network::replace(context, &spec)?;
         context.out.note(format_args!(
-            "note: '{}' is now the default network of {}",
-            spec.name,
-            datadir.path().display()
+            "note: {}",
+            default_network::describe(context, &spec)
         ));
-        if let Some(chain) = previous {
-            context.out.note(format_args!(
-                "note: the chain and the coins of '{}' are kept; to use them, add --chain {}",
-                context.spec.name,
-                shell_word(&chain)
-            ));
-        }
     }
     let network = datadir.network(&spec);
     remember(&network, invitation, key.as_deref())
@@ -132,18 +115,13 @@ fn check_selection(context: &Context, invitation: &Invitation) -> CliResult {
             "the invitation is for another network than '{name}', which is selected by --chain, QUARRY_CHAIN or quarry.toml; remove that setting"
         )));
     }
-    if Client::find(context.network().path()).is_ok() {
-        return Err(CliError::Failure(format!(
-            "a node of network '{name}' is running in {}: stop it with `{}`, or choose another --datadir",
-            context.selected.path().display(),
-            context.command("stop")
-        )));
-    }
-    Ok(())
+    default_network::require_stopped(context)
 }
 
-/// A `known` spec serves if the node is too old to send one.
+/// A `known` spec serves if the node is too old to send one. If the node has moved, any member on
+/// the LAN serves.
 fn fetch(
+    context: &Context,
     invitation: &Invitation,
     key: Option<&Path>,
     known: Option<ChainSpec>,
@@ -160,69 +138,16 @@ fn fetch(
         ),
         (Err(error), _) => error.to_string(),
     };
+    let is_regtest = invitation.chain_id == ChainSpec::regtest().chain_id();
+    if !context.settings.no_mdns.unwrap_or(is_regtest)
+        && let Some(spec) = runtime.block_on(fetch_spec_on_lan(&invitation.chain_id, key))
+    {
+        context.out.note(format_args!(
+            "note: the node at {address} is unavailable; joining through a node on the LAN"
+        ));
+        return Ok(spec);
+    }
     Err(CliError::Failure(format!(
         "cannot join through the node at {address}: {advice}"
     )))
-}
-
-/// The chain spec to which a network's directory belongs, if it can be read.
-fn spec_in(datadir: &DataDir, network: &Path) -> Option<ChainSpec> {
-    let sources = ["db", SPEC_FILE].map(|name| network.join(name));
-    sources
-        .iter()
-        .find_map(|source| datadir.chain(Some(source.to_str()?)).ok())
-}
-
-/// The peer has chosen the name, and with it a directory. Fails if that belongs to something else.
-fn check_name(context: &Context, invitation: &Invitation, spec: &ChainSpec) -> CliResult {
-    let (datadir, name) = (&context.selected, &spec.name);
-    let built_in = [ChainSpec::dev(), ChainSpec::regtest()];
-    let built_in = built_in.iter().find(|other| other.name == *name);
-    if built_in.is_some_and(|other| other != spec) {
-        return Err(CliError::Failure(format!(
-            "the network of the invitation is named '{name}', but differs from that built-in network; to use it anyway, copy its chain spec, and pass it with --chain FILE and another --datadir"
-        )));
-    }
-    let path = datadir.network(spec).path().to_owned();
-    let selected = Some(context.spec.clone()).filter(|other| other.name == *name);
-    let obstacle = match selected.or_else(|| spec_in(datadir, &path)) {
-        Some(other) if other != *spec => format!(
-            "{} already has another network named '{name}' (chain id {})",
-            datadir.path().display(),
-            other.chain_id().short()
-        ),
-        None if built_in.is_none() && path.exists() && !path.join(JOINED_FILE).exists() => {
-            format!(
-                "the network is named '{name}', but {} exists and holds no readable chain",
-                path.display()
-            )
-        }
-        Some(_) | None => return Ok(()),
-    };
-    let mut beside = datadir.path().components().as_path().as_os_str().to_owned();
-    beside.push(format!("-{}", &spec.chain_id().short()[..8]));
-    let up = up_command(
-        &DataDir::new(beside),
-        context.settings.network_key_file.as_deref(),
-    );
-    Err(CliError::Failure(format!(
-        "{obstacle}; nothing was changed. Join in another data directory, which gets its own wallet, and pass the same --datadir to later commands:\n  {up} --join {invitation}"
-    )))
-}
-
-/// Replaces `network.toml`, and keeps a copy of the old one. Returns the `--chain` value of the
-/// previous default network, if anything of it is stored.
-fn make_default(context: &Context, spec: &ChainSpec) -> io::Result<Option<PathBuf>> {
-    let (datadir, old) = (&context.selected, context.selected.network(&context.spec));
-    let previous = if [ChainSpec::dev(), ChainSpec::regtest()].contains(&context.spec) {
-        old.has_chain().then(|| PathBuf::from(&context.spec.name))
-    } else {
-        let copy = old.path().join(SPEC_FILE);
-        old.create()?;
-        write_atomic(&copy, &fs::read(datadir.spec_file())?, Readers::AsUsual)?;
-        Some(copy)
-    };
-    create_private_dir_all(datadir.path())?;
-    datadir.write_spec(spec)?;
-    Ok(previous)
 }

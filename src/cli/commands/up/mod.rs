@@ -5,6 +5,7 @@ mod accounts;
 mod banner;
 mod feed;
 mod join;
+mod outlook;
 mod status_line;
 
 use std::fs::File;
@@ -335,7 +336,7 @@ async fn run_node(
         if let Some(screen) = &screen {
             let status_command = context.command("status");
             tokio::join!(
-                status_line::run(screen, &view, &status_command, &stop),
+                status_line::run(screen, &view, &config.spec, &status_command, &stop),
                 feed::print(screen, watch, &stop)
             );
         } else {

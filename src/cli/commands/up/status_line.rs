@@ -1,7 +1,8 @@
 //! The live status line of `quarry up`.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
 use quarry_node::miner::StratumInfo;
@@ -9,6 +10,7 @@ use quarry_node::node::{NodeStatus, NodeView};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
+use super::outlook::Outlook;
 use crate::cli::term::screen::{self, Screen};
 
 /// Refresh interval of the status line.
@@ -18,14 +20,20 @@ const PERIOD: Duration = Duration::from_millis(500);
 pub(super) async fn run(
     screen: &Screen,
     view: &NodeView,
+    spec: &ChainSpec,
     status_command: &str,
     stop: &CancellationToken,
 ) {
+    let (mut outlook, started) = (Outlook::default(), Instant::now());
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-        let status = line(&view.status().await, unix_now(), screen::width());
-        screen.set_status(reminder(&view.network().diagnosis().warnings, status_command) + &status);
+        let (status, width) = (view.status().await, screen::width());
+        screen.set_status(
+            reminder(&view.network().diagnosis().warnings, status_command)
+                + &outlook.lines(view, &status, spec, started.elapsed(), width)
+                + &line(&status, unix_now(), width),
+        );
     }
     screen.set_status("Stopping…".to_owned());
 }

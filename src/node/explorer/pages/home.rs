@@ -12,7 +12,7 @@ use quarry_core::util::units::format_duration;
 use super::block_tree::block_tree;
 use super::layout::{self, block_link, card, tx_link};
 use super::transaction::removal_label;
-use super::{blocks, forks};
+use super::{blocks, charts, forks};
 use crate::chain::Tip;
 use crate::explorer::error::RequestError;
 use crate::explorer::format::{difficulty, utc};
@@ -44,7 +44,9 @@ pub(super) async fn home(
             @if !is_local && site.context.chain.failure().borrow().is_some() {
                 p.notice #not-ready { "Not ready: the chain has failed; see the node's log" }
             } @else if let Some(reason) = why_not_ready(site) {
-                p.notice #not-ready { "Not ready: " (reason) }
+                // The details can quote a peer's address.
+                @let summary = reason.split(": ").next().filter(|_| !is_local);
+                p.notice #not-ready { "Not ready: " (summary.unwrap_or(&reason)) }
             }
             (tiles(site, &tip))
             (card("block-tree", "Block tree", block_tree(reader)))
@@ -52,6 +54,7 @@ pub(super) async fn home(
                 (card("blocks", "Latest blocks", latest))
                 div.stack { (mempool(site)) (dropped(site)?) (removed(site)?) }
             }
+            (charts::charts(reader))
             (forks::reorganisations(&site.counters.latest_reorgs()))
             (node(site, &tip))
         };

@@ -43,6 +43,7 @@ pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
                         a href="/" { "Overview" }
                         a href="/blocks" { "Blocks" }
                         a href="/forks" { "Forks" }
+                        a href="/peers" { "Peers" }
                     }
                     form action="/search" role="search" {
                         input type="search" name="q" aria-label="Search" autocomplete="off" spellcheck="false"

@@ -7,10 +7,12 @@ mod block;
 mod block_tree;
 mod blocks;
 mod bytes;
+mod charts;
 mod error;
 mod forks;
 mod home;
 mod layout;
+mod peers;
 mod search;
 mod transaction;
 
@@ -35,6 +37,7 @@ pub(super) fn routes(site: &Arc<Site>) -> Router<Arc<Site>> {
         .route("/", get(home::home))
         .route("/blocks", get(blocks::blocks))
         .route("/forks", get(forks::forks))
+        .route("/peers", get(peers::peers))
         .route("/block/{id}", get(block::block))
         .route("/tx/{txid}", get(transaction::transaction))
         .route("/address/{address}", get(address::address))

@@ -10,11 +10,10 @@ use libp2p::identity::Keypair;
 use libp2p::request_response::{self, ProtocolSupport};
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{PeerId, StreamProtocol, Swarm, SwarmBuilder, identify, mdns, ping, upnp};
-use quarry_core::os::interfaces::is_ipv6_preferred;
+use libp2p::{PeerId, StreamProtocol, Swarm, SwarmBuilder, identify, mdns, ping};
 use quarry_core::primitives::ChainId;
 
-use super::discovery::{DuplicateIdDetector, Kademlia};
+use super::discovery::{DuplicateIdDetector, Kademlia, MdnsIpv6, Upnp};
 use super::gossip::{self, MeshSize, NoIpTracking, Topics};
 use super::limits::{
     DIAL_TIMEOUT, EVENT_BUFFER, IDLE_TIMEOUT, MDNS_QUERY, MDNS_TTL, PING, YAMUX_STREAMS,
@@ -41,9 +40,9 @@ pub(crate) struct Behaviour {
     /// Discovers peers on the LAN.
     pub(crate) mdns: Toggle<mdns::tokio::Behaviour>,
     /// The same over IPv6, if the node listens on it.
-    pub(crate) mdns_ipv6: Toggle<mdns::tokio::Behaviour>,
+    pub(crate) mdns_ipv6: Toggle<MdnsIpv6>,
     /// Makes the router forward the listen port.
-    pub(crate) upnp: Toggle<upnp::tokio::Behaviour>,
+    pub(crate) upnp: Toggle<Upnp>,
     /// Detects LAN nodes that use our peer ID.
     pub(crate) duplicate_id: Toggle<DuplicateIdDetector>,
     /// Discovers peers in large networks.
@@ -72,12 +71,13 @@ pub(crate) struct Behaviour {
 impl Behaviour {
     /// Whether mDNS currently lists `peer`.
     pub(crate) fn is_on_lan(&self, peer: &PeerId) -> bool {
-        let mut instances = self
+        let mut by_ipv4 = self
             .mdns
             .as_ref()
             .into_iter()
-            .chain(self.mdns_ipv6.as_ref());
-        instances.any(|mdns| mdns.discovered_nodes().any(|listed| listed == peer))
+            .flat_map(mdns::Behaviour::discovered_nodes);
+        by_ipv4.any(|listed| listed == peer)
+            || self.mdns_ipv6.as_ref().is_some_and(|mdns| mdns.lists(peer))
     }
 
     /// The behaviour of one request-response protocol, for all responses and version 1 requests.
@@ -128,20 +128,19 @@ fn behaviour(
     mesh: MeshSize,
 ) -> Result<Behaviour, NetworkError> {
     let local = PeerId::from(key.public());
-    let settings = |enable_ipv6| mdns::Config {
+    let settings = mdns::Config {
         ttl: MDNS_TTL,
         query_interval: MDNS_QUERY,
-        enable_ipv6,
+        enable_ipv6: false,
     };
     let has_ipv6 = config.listen.iter().any(SocketAddr::is_ipv6);
-    let mdns = |is_ipv6: bool| {
-        let is_used = config.mdns && (has_ipv6 || !is_ipv6);
-        let mdns = is_used.then(|| mdns::tokio::Behaviour::new(settings(is_ipv6), local));
-        mdns.transpose().map_err(|error| NetworkError::Setup {
-            part: "mDNS",
-            reason: error.to_string(),
-        })
-    };
+    let mdns = config
+        .mdns
+        .then(|| mdns::tokio::Behaviour::new(settings.clone(), local));
+    let mdns = mdns.transpose().map_err(|error| NetworkError::Setup {
+        part: "mDNS",
+        reason: error.to_string(),
+    })?;
     Ok(Behaviour {
         gate: ConnectionGate::default(),
         identify: identify::Behaviour::new(
@@ -150,13 +149,13 @@ fn behaviour(
                 .with_cache_size(0),
         ),
         ping: ping::Behaviour::new(ping::Config::new().with_interval(PING).with_timeout(PING)),
-        mdns: Toggle::from(mdns(false)?),
-        mdns_ipv6: Toggle::from(mdns(true)?),
-        upnp: Toggle::from(config.upnp.then(upnp::tokio::Behaviour::default)),
+        mdns: Toggle::from(mdns),
+        mdns_ipv6: Toggle::from((config.mdns && has_ipv6).then(|| MdnsIpv6::new(local))),
+        upnp: Toggle::from(config.upnp.then(|| Upnp::new(config.listen.clone()))),
         duplicate_id: Toggle::from(
-            config.mdns.then(|| {
-                DuplicateIdDetector::new(local, settings(has_ipv6 && is_ipv6_preferred()))
-            }),
+            config
+                .mdns
+                .then(|| DuplicateIdDetector::new(local, settings)),
         ),
         kademlia: Toggle::from(config.kademlia.then(|| Kademlia::new(chain, local))),
         info: info::behaviour(ProtocolSupport::Full),
@@ -194,6 +193,7 @@ pub(crate) fn build(
 ) -> Result<Swarm<Behaviour>, NetworkError> {
     let behaviour = behaviour(config, chain, &key, mesh)?;
     let transport = transport::build(&key, network_key, config.quic, bandwidth, shaper)?;
+    let transport = behaviour.gate.handshakes.watch(transport);
     let swarm = SwarmBuilder::with_existing_identity(key)
         .with_tokio()
         .with_other_transport(|_| transport)

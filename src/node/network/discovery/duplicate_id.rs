@@ -9,16 +9,12 @@
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use libp2p::core::Endpoint;
-use libp2p::core::transport::PortUse;
-use libp2p::swarm::{
-    ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
-    THandlerOutEvent, ToSwarm, dummy,
-};
+use libp2p::swarm::{FromSwarm, NetworkBehaviour, THandlerInEvent, ToSwarm};
 use libp2p::{Multiaddr, PeerId, mdns};
 use quarry_core::util::log;
 
 use super::multiaddr::ip_of;
+use super::without_streams::without_streams;
 
 /// How long to listen. Listening permanently would double the mDNS responses on the LAN.
 const LISTEN_TIME: Duration = Duration::from_secs(60);
@@ -55,29 +51,9 @@ impl DuplicateIdDetector {
 }
 
 impl NetworkBehaviour for DuplicateIdDetector {
-    type ConnectionHandler = dummy::ConnectionHandler;
     type ToSwarm = Vec<Multiaddr>;
 
-    fn handle_established_inbound_connection(
-        &mut self,
-        _: ConnectionId,
-        _: PeerId,
-        _: &Multiaddr,
-        _: &Multiaddr,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        Ok(dummy::ConnectionHandler)
-    }
-
-    fn handle_established_outbound_connection(
-        &mut self,
-        _: ConnectionId,
-        _: PeerId,
-        _: &Multiaddr,
-        _: Endpoint,
-        _: PortUse,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        Ok(dummy::ConnectionHandler)
-    }
+    without_streams!();
 
     fn on_swarm_event(&mut self, event: FromSwarm) {
         // mDNS does not run on loopback.
@@ -86,15 +62,6 @@ impl NetworkBehaviour for DuplicateIdDetector {
         {
             self.listen();
         }
-    }
-
-    fn on_connection_handler_event(
-        &mut self,
-        _: PeerId,
-        _: ConnectionId,
-        event: THandlerOutEvent<Self>,
-    ) {
-        match event {}
     }
 
     fn poll(

@@ -1,17 +1,20 @@
-//! Detects an interface on which mDNS cannot work, such as a WireGuard tunnel.
+//! Detects that mDNS cannot work: its port is busy, or an interface is a tunnel without multicast.
 //!
 //! libp2p reports that only by logging an error for every packet, so its mDNS log is turned off and
 //! we send one packet of our own instead.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddrV4, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 
 use libp2p::Multiaddr;
+use quarry_core::os::interfaces::is_on_link;
 use quarry_core::util::log;
+use socket2::{Domain, Socket, Type};
 
-use super::multiaddr::ip_of;
+use super::multiaddr::{ip_of, is_dialable};
 
-const MDNS_GROUP: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(224, 0, 0, 251), 5353);
+pub(super) const MDNS_PORT: u16 = 5353;
+const MDNS_GROUP: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(224, 0, 0, 251), MDNS_PORT);
 /// A DNS header without questions, to which nobody responds.
 const EMPTY_QUERY: [u8; 12] = [0; 12];
 
@@ -19,10 +22,20 @@ const EMPTY_QUERY: [u8; 12] = [0; 12];
 #[derive(Debug, Default)]
 pub(crate) struct MulticastCheck {
     has_warned: bool,
+    /// Set if the port could not be shared when the latest address appeared.
+    pub(crate) port_warning: Option<String>,
 }
 
 impl MulticastCheck {
     pub(crate) fn on_listen_address(&mut self, address: &Multiaddr) {
+        if ip_of(address).is_some_and(|ip| !ip.is_loopback()) {
+            self.port_warning = share_port(Ipv4Addr::UNSPECIFIED.into()).err().map(|error| {
+                format!(
+                    "mDNS cannot use UDP port {MDNS_PORT} ({error}); stop the program that \
+                     holds it and restart the node, or pass --peer and --no-mdns"
+                )
+            });
+        }
         if let Some(warning) = self.check(address, send_query) {
             log::warn!("{warning}");
         }
@@ -44,6 +57,26 @@ impl MulticastCheck {
     }
 }
 
+/// Whether an address from mDNS may be dialed. libp2p also accepts unicast packets from beyond the
+/// router, against RFC 6762, section 11, and reports their sender's IP. Our IPv6 responder does not.
+pub(crate) fn is_from_lan(address: &Multiaddr) -> bool {
+    is_dialable(address) && ip_of(address).is_some_and(|ip| ip.is_ipv6() || is_on_link(ip))
+}
+
+/// Binds the mDNS port beside the other responders of this machine.
+pub(super) fn share_port(any: IpAddr) -> io::Result<UdpSocket> {
+    let address = SocketAddr::new(any, MDNS_PORT);
+    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
+    if any.is_ipv6() {
+        socket.set_only_v6(true)?;
+    }
+    socket.set_reuse_address(true)?;
+    socket.set_reuse_port(true)?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&address.into())?;
+    Ok(socket.into())
+}
+
 fn send_query(ip: IpAddr) -> io::Result<()> {
     let socket = UdpSocket::bind((ip, 0))?;
     socket.set_nonblocking(true)?;
@@ -53,6 +86,12 @@ fn send_query(ip: IpAddr) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sender_beyond_the_router_is_not_dialed() {
+        let is_dialed = |ip: &str| is_from_lan(&format!("/ip4/{ip}/tcp/7667").parse().unwrap());
+        assert!(is_dialed("127.0.0.9") && !is_dialed("203.0.113.9"));
+    }
 
     #[test]
     fn interface_without_multicast_causes_one_warning() {

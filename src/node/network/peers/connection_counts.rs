@@ -85,6 +85,18 @@ impl ConnectionCounts {
         Ok(())
     }
 
+    /// Removes and returns the oldest pending inbound connection.
+    pub(super) fn drop_oldest_inbound(&mut self) -> Option<ConnectionId> {
+        let inbound = self
+            .pending
+            .iter()
+            .filter(|(_, direction)| **direction == Direction::Inbound);
+        // libp2p numbers the connections in order.
+        let oldest = inbound.map(|(id, _)| *id).min()?;
+        self.pending.remove(&oldest);
+        Some(oldest)
+    }
+
     /// Checks the limits for a connection whose peer ID is now known.
     pub(super) fn check(
         &mut self,

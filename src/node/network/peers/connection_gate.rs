@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures::future::AbortHandle;
 use libp2p::core::transport::PortUse;
 use libp2p::core::{ConnectedPoint, Endpoint};
 use libp2p::swarm::{
@@ -23,6 +24,7 @@ use super::{BanTarget, Slots, Subnet};
 use crate::chain::{Clock, system_clock};
 use crate::network::discovery::{ip_of, is_local};
 use crate::network::limits::{MAX_PER_IP, MAX_PER_SUBNET};
+use crate::network::transport::Handshakes;
 
 /// Maximum number of blocked peers, and of blocked subnets. The earliest to expire is evicted.
 const MAX_BLOCKED: usize = 1_000;
@@ -57,6 +59,9 @@ pub(crate) struct ConnectionGate {
     /// Number of peers banned since startup, per IPv4 address or IPv6 /64.
     bans: HashMap<Subnet, usize>,
     counts: ConnectionCounts,
+    pub(crate) handshakes: Handshakes,
+    /// Ends the handshake of each inbound connection.
+    aborts: HashMap<ConnectionId, AbortHandle>,
 }
 
 impl ConnectionGate {
@@ -286,7 +291,25 @@ impl NetworkBehaviour for ConnectionGate {
             self.check_ip(ip).map_err(ConnectionDenied::new)?;
             self.inbound.insert(connection_id, ip);
         }
-        let begun = self.counts.begin(connection_id, Direction::Inbound);
+        self.aborts.extend(
+            self.handshakes
+                .take_latest()
+                .map(|handle| (connection_id, handle)),
+        );
+        let begun = self
+            .counts
+            .begin(connection_id, Direction::Inbound)
+            .or_else(|_| {
+                // Denying the newest connection would let idle ones block every join.
+                if let Some(oldest) = self
+                    .counts
+                    .drop_oldest_inbound()
+                    .and_then(|id| self.aborts.get(&id))
+                {
+                    oldest.abort();
+                }
+                self.counts.begin(connection_id, Direction::Inbound)
+            });
         begun.map_err(ConnectionDenied::new)
     }
 
@@ -347,6 +370,7 @@ impl NetworkBehaviour for ConnectionGate {
             _ => return,
         };
         self.inbound.remove(&ended);
+        self.aborts.remove(&ended);
         self.counts.ended(&ended);
     }
 

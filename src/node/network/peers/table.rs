@@ -77,8 +77,8 @@ pub(crate) struct Peer {
     pub(crate) handshake_until: Duration,
     /// When to request the peer's status next.
     pub(crate) next_poll: Duration,
-    /// When to request addresses next.
-    pub(crate) next_addresses: Duration,
+    /// The time from which the next address request is timed; `None` if it is due at once.
+    pub(crate) addresses_at: Option<Duration>,
     /// Our status request in flight.
     pub(crate) status_request: Option<StatusRequest>,
     /// When to send our status, if our tip has changed since the last one that the peer accepted.
@@ -158,6 +158,7 @@ impl Peer {
         let now = connection.since;
         Self {
             key,
+            addresses_at: connection.inbound.then_some(now),
             connections: vec![connection],
             status: None,
             relayed: None,
@@ -169,7 +170,6 @@ impl Peer {
             addresses_received: 0,
             handshake_until: now + HANDSHAKE_TIMEOUT,
             next_poll: now,
-            next_addresses: now,
             status_request: None,
             tip_due: None,
             polled_tip: None,

@@ -1,11 +1,14 @@
 //! Established connections: registration, inbound eviction, duplicates and dead links.
 
+use std::collections::HashMap;
 use std::hash::RandomState;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::{ConnectionError, ConnectionId, ListenError};
 use libp2p::{Multiaddr, PeerId, ping};
+use quarry_core::os::interfaces::source_for;
 use quarry_core::util::log;
 use quarry_core::util::millis;
 
@@ -13,9 +16,9 @@ use super::clock::Timer;
 use super::context::Context;
 use super::status_exchange;
 use crate::events::{Event as NodeEvent, PeerEvent};
-use crate::network::discovery::{socket_text, strip_peer_id};
+use crate::network::discovery::{ip_of, socket_text, strip_peer_id};
 use crate::network::handle::PeerChoice;
-use crate::network::peers::{Connection, Peer, Slots, evict};
+use crate::network::peers::{Connection, Dialer, DisconnectReason, Peer, Slots, evict};
 use crate::network::transport::short_reason;
 
 /// A peer that accidentally opened a second connection closes it within this time.
@@ -32,6 +35,8 @@ pub(super) struct ConnectionManager {
     /// Random per process, so that an attacker cannot predict which netgroups are protected.
     salt: RandomState,
     key_hint: Timer,
+    /// The peer and our own IP address of each connection.
+    own_ips: HashMap<ConnectionId, (PeerId, IpAddr)>,
 }
 
 impl ConnectionManager {
@@ -39,6 +44,7 @@ impl ConnectionManager {
         Self {
             salt: RandomState::new(),
             key_hint: Timer::new(KEY_HINT_INTERVAL),
+            own_ips: HashMap::new(),
         }
     }
 
@@ -61,7 +67,7 @@ impl ConnectionManager {
 
     /// Adds a connection to the peer table, and starts the handshake if it is the peer's first.
     pub(super) fn on_connected(
-        &self,
+        &mut self,
         ctx: &mut Context,
         id: PeerId,
         connection: ConnectionId,
@@ -71,6 +77,14 @@ impl ConnectionManager {
         let now = ctx.now();
         let inbound = endpoint.is_listener();
         let address = strip_peer_id(endpoint.get_remote_address());
+        let own_ip = match endpoint {
+            ConnectedPoint::Listener { local_addr, .. } => ip_of(local_addr),
+            ConnectedPoint::Dialer { .. } => None,
+        };
+        let own_ip = own_ip
+            .filter(|ip| !ip.is_unspecified())
+            .or_else(|| source_for(ip_of(&address)?));
+        self.own_ips.extend(own_ip.map(|ip| (connection, (id, ip))));
         if manual {
             ctx.swarm.behaviour_mut().gate.add_manual(&id);
         }
@@ -104,6 +118,21 @@ impl ConnectionManager {
         } else if is_old && !inbound {
             // We dialed an address without knowing that it belongs to a connected peer.
             ctx.swarm.close_connection(connection);
+        }
+    }
+
+    pub(super) fn on_closed(&mut self, connection: ConnectionId) {
+        self.own_ips.remove(&connection);
+    }
+
+    /// Closes the connections of an address that this machine has lost. The OS keeps them open, and
+    /// pings would take half a minute to fail.
+    pub(super) fn on_address_lost(&self, ctx: &mut Context, dialer: &mut Dialer, lost: &Multiaddr) {
+        for (connection, (peer, ip)) in &self.own_ips {
+            if Some(*ip) == ip_of(lost) {
+                dialer.ended(ctx.now(), peer, DisconnectReason::Lost);
+                ctx.swarm.close_connection(*connection);
+            }
         }
     }
 

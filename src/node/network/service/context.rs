@@ -21,7 +21,7 @@ use crate::network::limits::UNTRUSTED_LOG_LINES;
 use crate::network::peers::{Misbehavior, Peer, PeerTable};
 use crate::network::progress::{Progress, ResponseMeter};
 use crate::network::req_resp::{Envelope, HEADER_BYTES, Reply, Version};
-use crate::network::sync::{PeerKey, RequestId, SyncEvent};
+use crate::network::sync::{Arrivals, PeerKey, RequestId, SyncEvent};
 use crate::network::{Config, Counters};
 use crate::wire::{CompactBlock, HintedBlock, Protocol, Request, Response, Status};
 
@@ -220,18 +220,24 @@ impl Context {
 
     /// Returns the requests whose responses are arriving in time. Only those of trusted peers count,
     /// because a slow response keeps other peers from being tried.
-    pub(super) fn measure_responses(&mut self) -> Vec<(Outgoing, Progress)> {
-        let now = self.now();
-        let mut arriving = Vec::new();
-        for open in self.outgoing.values_mut() {
+    pub(super) fn measure_responses(&mut self) -> (Vec<(Outgoing, Progress)>, Arrivals) {
+        let (now, mut outgoing) = (self.now(), std::mem::take(&mut self.outgoing));
+        let (mut arriving, mut arrivals) = (Vec::new(), Arrivals::default());
+        for open in outgoing
+            .values_mut()
+            .filter(|open| self.is_trusted(&open.peer))
+        {
             let round_trip = self.peers.get(&open.peer).and_then(|peer| peer.latency);
+            let before = open.meter.received();
             let progress = open.meter.update(now, round_trip.unwrap_or_default());
-            arriving.extend(progress.map(|progress| (open.peer, open.purpose, progress)));
+            arriving.extend(progress.map(|progress| (open.purpose, progress)));
+            if matches!(open.purpose, Outgoing::Sync(_)) && open.meter.received() > 0 {
+                arrivals.responses += 1;
+                arrivals.new_bytes += open.meter.received() - before;
+            }
         }
-        let trusted = arriving.into_iter().filter(|(id, ..)| self.is_trusted(id));
-        trusted
-            .map(|(_, purpose, progress)| (purpose, progress))
-            .collect()
+        self.outgoing = outgoing;
+        (arriving, arrivals)
     }
 
     /// Removes a finished outbound request and returns its purpose.

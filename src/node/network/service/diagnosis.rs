@@ -15,7 +15,7 @@ use super::other_networks::OtherNetworks;
 use super::port_mapping::PortMapping;
 use super::sync::SyncDriver;
 use crate::network::Diagnosis;
-use crate::network::discovery::{OwnAddresses, ip_of, is_dialable};
+use crate::network::discovery::{MulticastCheck, OwnAddresses, ip_of, is_dialable};
 use crate::network::peers::{Dialer, Peer};
 use crate::network::req_resp::info::Info;
 use crate::network::sync::Obstacle;
@@ -50,6 +50,7 @@ pub(super) struct Diagnoser {
     pub(super) other_networks: OtherNetworks,
     pub(super) clocks: PeerClocks,
     pub(super) port_mapping: PortMapping,
+    pub(super) multicast: MulticastCheck,
     published: watch::Sender<Diagnosis>,
     /// When to log why there are no peers; `None` once that is done.
     log_alone_at: Option<Duration>,
@@ -63,6 +64,7 @@ impl Diagnoser {
             other_networks: OtherNetworks::default(),
             clocks: PeerClocks::default(),
             port_mapping: PortMapping::default(),
+            multicast: MulticastCheck::default(),
             published,
             log_alone_at: Some(ALONE_LOG_DELAY),
             logged: Vec::new(),
@@ -109,6 +111,7 @@ impl Diagnoser {
         };
         let is_alone = ctx.peers.counts().0 == 0;
         let mut warnings = self.other_networks.warnings(ctx, is_alone);
+        warnings.extend(self.multicast.port_warning.as_deref().map(Warning::from));
         if is_alone {
             let fault = isolation_fault(ctx);
             let cause = fault

@@ -12,7 +12,6 @@ use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId, mdns};
 use quarry_core::os::pod::is_pod;
-use quarry_core::primitives::unix_now;
 use quarry_core::util::log;
 
 use super::context::Context;
@@ -20,7 +19,7 @@ use super::discovery::Discovery;
 use super::task_result::TaskResult;
 use crate::network::AddedPeer;
 use crate::network::discovery::{
-    NetGroup, Route, ip_of, is_dialable, is_quic, socket_address, strip_peer_id,
+    NetGroup, Route, ip_of, is_from_lan, is_quic, socket_address, strip_peer_id,
 };
 use crate::network::handle::RemoveTarget;
 use crate::network::limits::MAX_MDNS_PEERS;
@@ -206,7 +205,10 @@ impl DialManager {
         let now = ctx.now();
         self.dialer.failed(now, target);
         if let Some(peer) = peer {
-            discovery.store.address_book_mut().failed(&peer, unix_now());
+            let connected: Vec<_> = ctx.swarm.connected_peers().copied().collect();
+            discovery
+                .finder(&mut self.dialer, now)
+                .failed(&peer, &connected);
         }
     }
 
@@ -245,11 +247,7 @@ impl DialManager {
             manual |= self.dialer.is_manual_target(dial.target);
         }
         if !endpoint.is_listener() {
-            discovery
-                .store
-                .address_book_mut()
-                .mark_tried(id, &address, unix_now());
-            self.dialer.learn(Source::Known, id, address, now);
+            discovery.finder(&mut self.dialer, now).reached(id, address);
         }
         manual
     }
@@ -397,7 +395,7 @@ impl DialManager {
         addresses: &[Multiaddr],
     ) {
         let now = ctx.now();
-        for address in addresses.iter().map(strip_peer_id) {
+        for address in addresses.iter().map(strip_peer_id).filter(is_from_lan) {
             // Every node listens on TCP, and one warning per address is enough.
             let is_ours = ctx.swarm.listeners().any(|own| *own == address);
             if is_ours || is_quic(&address) || discovery.own_addresses.is_self(&address) {
@@ -411,17 +409,21 @@ impl DialManager {
         }
     }
 
-    pub(super) fn on_mdns(&mut self, ctx: &Context, event: mdns::Event) {
+    pub(super) fn on_mdns(&mut self, ctx: &Context, discovery: &Discovery, event: mdns::Event) {
         let now = ctx.now();
         let local = *ctx.swarm.local_peer_id();
         match event {
             mdns::Event::Discovered(list) => {
                 for (peer, address) in list {
-                    if peer == local || ctx.swarm.behaviour().gate.is_blocked(&peer) {
+                    if peer == local {
+                        self.on_own_id_announced(ctx, discovery, &[address]);
+                        continue;
+                    }
+                    if ctx.swarm.behaviour().gate.is_blocked(&peer) {
                         continue;
                     }
                     let address = strip_peer_id(&address);
-                    if !is_dialable(&address) {
+                    if !is_from_lan(&address) {
                         continue;
                     }
                     log::debug!(%peer, %address, "found by mDNS");
@@ -512,18 +514,16 @@ fn dial_options(peer: PeerId, addresses: Vec<Multiaddr>, is_allowed: bool) -> Di
 
 /// Disables mDNS if it is flooded, because libp2p stores every record and scans them linearly.
 pub(super) fn check_mdns_flood(ctx: &mut Context) {
-    let behaviour = ctx.swarm.behaviour_mut();
-    for mdns in [&mut behaviour.mdns, &mut behaviour.mdns_ipv6] {
-        let known = mdns
-            .as_ref()
-            .map_or(0, |mdns| mdns.discovered_nodes().len());
-        if known > MAX_MDNS_PEERS {
-            *mdns = Toggle::from(None);
-            log::warn!(
-                known,
-                "mDNS reported too many nodes; LAN discovery is disabled until this node restarts"
-            );
-        }
+    let mdns = &mut ctx.swarm.behaviour_mut().mdns;
+    let known = mdns
+        .as_ref()
+        .map_or(0, |mdns| mdns.discovered_nodes().len());
+    if known > MAX_MDNS_PEERS {
+        *mdns = Toggle::from(None);
+        log::warn!(
+            known,
+            "mDNS reported too many nodes; LAN discovery is disabled until this node restarts"
+        );
     }
 }
 

@@ -14,18 +14,16 @@ use super::context::{Context, Outgoing};
 use super::task_result::TaskResult;
 use crate::network::KnownPeer;
 use crate::network::discovery::{
-    Confirmed, DiscoveredPeer, MulticastCheck, OwnAddresses, PeerStore, Scope, advertisable, ip_of,
+    Confirmed, DiscoveredPeer, OwnAddresses, PeerStore, Scope, advertisable, ip_of,
     kademlia_protocol_id, reachable, strip_peer_id, with_listen_port,
 };
-use crate::network::limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET};
-use crate::network::peers::{Dialer, Peer, Slots, Source};
+use crate::network::limits::OUTBOUND_TARGET;
+use crate::network::peers::{Dialer, Peer, PeerFinder, Slots, wants_addresses};
 use crate::wire::limits::MAX_ADDRESSES;
 use crate::wire::{PeerAddress, Request};
 
-/// Interval between address requests to a peer when we have enough outbound connections.
-const ADDRESS_REQUEST_INTERVAL: Duration = Duration::from_secs(1_800);
-/// Added to the quota period, because the peer's period starts slightly later than ours.
-const ADDRESS_REQUEST_MARGIN: Duration = Duration::from_secs(30);
+/// Pause after a rate-limited address request. Releases up to 0.3 serve one request in this time.
+const RATE_LIMITED_PAUSE: Duration = Duration::from_secs(300);
 /// Maximum addresses of our own in a response.
 const MAX_OWN_ADDRESSES: usize = 4;
 /// Interval between Kademlia random walks while we need more outbound peers.
@@ -37,7 +35,6 @@ const WALK_INTERVAL_IDLE: Duration = Duration::from_secs(600);
 pub(super) struct Discovery {
     pub(super) store: PeerStore,
     pub(super) own_addresses: OwnAddresses,
-    pub(super) multicast: MulticastCheck,
     /// Random per process, so that an attacker cannot predict which addresses we dial or share.
     salt: u64,
     /// When the next Kademlia random walk is due.
@@ -49,9 +46,21 @@ impl Discovery {
         Self {
             store,
             own_addresses: OwnAddresses::new(external),
-            multicast: MulticastCheck::default(),
             salt,
             next_walk: Duration::ZERO,
+        }
+    }
+
+    pub(super) fn finder<'a>(
+        &'a mut self,
+        dialer: &'a mut Dialer,
+        now: Duration,
+    ) -> PeerFinder<'a> {
+        PeerFinder {
+            book: self.store.address_book_mut(),
+            dialer,
+            now,
+            unix: unix_now(),
         }
     }
 
@@ -80,33 +89,37 @@ impl Discovery {
     }
 
     /// Adds the addresses from a peer's response to the address book.
-    pub(super) fn on_addresses(&mut self, ctx: &mut Context, id: PeerId, list: &[PeerAddress]) {
+    pub(super) fn on_addresses(
+        &mut self,
+        ctx: &mut Context,
+        dialer: &mut Dialer,
+        id: PeerId,
+        list: &[PeerAddress],
+    ) {
         if let Some(peer) = ctx.peers.get_mut(&id) {
             peer.addresses_received += list.len() as u64;
         }
         let source = ctx.peers.get(&id).and_then(|peer| ip_of(peer.address()?));
         let Some(source) = source else { return };
-        let (unix, local) = (unix_now(), *ctx.swarm.local_peer_id());
-        let mut news = 0;
-        for one in list {
-            let peer = PeerId::from_bytes(&one.peer).ok();
-            let address = Multiaddr::try_from(one.address.clone()).ok();
-            // Skip entries that do not parse; they may use a newer format.
-            let (Some(peer), Some(address)) = (peer, address) else {
-                continue;
-            };
-            if peer == local || ctx.swarm.behaviour().gate.is_blocked(&peer) {
-                continue;
-            }
-            let table = self.store.address_book_mut();
-            news += usize::from(table.add_advertised(peer, &address, one.last_seen, unix, source));
-        }
+        // Skip entries that do not parse; they may use a newer format.
+        let parsed = list.iter().filter_map(|one| {
+            let peer = PeerId::from_bytes(&one.peer)
+                .ok()
+                .filter(|peer| may_dial(ctx, peer))?;
+            Some((
+                peer,
+                Multiaddr::try_from(one.address.clone()).ok()?,
+                one.last_seen,
+            ))
+        });
+        let finder = self.finder(dialer, ctx.now());
+        let news = finder.advertised(source, parsed, |peer| ctx.peers.contains(peer));
         log::debug!(peer = %id, "told" = list.len(), news, "addresses");
     }
 
     /// Tops up the dialer with new addresses from the address book.
     pub(super) fn find_candidates(
-        &self,
+        &mut self,
         ctx: &Context,
         dialer: &mut Dialer,
         now: Duration,
@@ -115,22 +128,11 @@ impl Discovery {
         let tip = ctx.chain.reader().tip().hash;
         let spacing = ctx.chain.reader().spec().target_spacing;
         dialer.update_extra_outbound(now, tip, spacing, slots);
-        let wants = dialer.wants(now, ctx.peers.outbound());
-        if wants == 0 {
-            return;
-        }
-        let gate = &ctx.swarm.behaviour().gate;
-        let skip =
-            |peer: &PeerId| ctx.peers.contains(peer) || dialer.knows(peer) || gate.is_blocked(peer);
+        let skip = |peer: &PeerId| ctx.peers.contains(peer) || !may_dial(ctx, peer);
         // Vary the sample over time, so that rejected candidates do not keep recurring.
         let salt = self.salt.wrapping_add(millis(now));
-        let table = self.store.address_book();
-        let candidates = table.candidates(unix_now(), salt, wants, skip);
-        for (peer, addresses) in candidates {
-            for address in addresses {
-                dialer.learn(Source::Advertised, peer, address, now);
-            }
-        }
+        self.finder(dialer, now)
+            .top_up(ctx.peers.outbound(), salt, skip);
     }
 
     /// Records a peer's listen addresses, and the address at which it observes us.
@@ -156,10 +158,8 @@ impl Discovery {
         let is_inbound = peer.inbound();
         let unsolicited = !peer.is_outbound_or_local();
         for address in listens {
-            self.store
-                .address_book_mut()
-                .identified(id, &address, unix_now());
-            dialer.identified(id, address, now, unsolicited);
+            self.finder(dialer, now)
+                .identified(id, address, unsolicited);
         }
         let observed = strip_peer_id(&info.observed_addr);
         let ours = if is_inbound {
@@ -202,21 +202,23 @@ impl Discovery {
     }
 
     /// Adds a peer discovered by Kademlia to the address book, from which the dialer may pick it.
-    pub(super) fn on_kademlia_peer(&mut self, ctx: &Context, discovered: DiscoveredPeer) {
-        let local = *ctx.swarm.local_peer_id();
-        let Some(source) = widest_peer_ip(ctx) else {
+    pub(super) fn on_kademlia_peer(
+        &mut self,
+        ctx: &Context,
+        dialer: &mut Dialer,
+        discovered: DiscoveredPeer,
+    ) {
+        let peer = discovered.peer;
+        let Some(source) = widest_peer_ip(ctx).filter(|_| may_dial(ctx, &peer)) else {
             return;
         };
-        if discovered.peer == local || ctx.swarm.behaviour().gate.is_blocked(&discovered.peer) {
-            return;
-        }
-        let unix = unix_now();
-        for address in &discovered.addresses {
-            let address = strip_peer_id(address);
-            let table = self.store.address_book_mut();
-            if table.add_advertised(discovered.peer, &address, unix, unix, source) {
-                log::debug!(peer = %discovered.peer, %address, "found by Kademlia");
-            }
+        let list = discovered
+            .addresses
+            .iter()
+            .map(|at| (peer, strip_peer_id(at), unix_now()));
+        let finder = self.finder(dialer, ctx.now());
+        if finder.advertised(source, list, |peer| ctx.peers.contains(peer)) > 0 {
+            log::debug!(%peer, "found by Kademlia");
         }
     }
 
@@ -234,7 +236,9 @@ impl Discovery {
 
     pub(super) fn save(&mut self, ctx: &mut Context) {
         self.store.renew(&ctx.peers, unix_now());
-        self.store.address_book_mut().expire(unix_now());
+        if ctx.peers.counts().0 > 0 {
+            self.store.address_book_mut().expire(unix_now());
+        }
         // Manual peers are dialed anyway and need not be anchors.
         let chosen = |peer: &Peer| !peer.inbound() && !peer.manual && peer.status.is_some();
         let mut outbound: Vec<_> = ctx.peers.iter().filter(|(_, p)| chosen(p)).collect();
@@ -249,20 +253,30 @@ impl Discovery {
     }
 }
 
-/// Requests addresses from outbound peers, after the handshake and then periodically.
+fn may_dial(ctx: &Context, peer: &PeerId) -> bool {
+    peer != ctx.swarm.local_peer_id() && !ctx.swarm.behaviour().gate.is_blocked(peer)
+}
+
+pub(super) fn on_rate_limited(ctx: &mut Context, id: &PeerId) {
+    let now = ctx.now();
+    if let Some(peer) = ctx.peers.get_mut(id) {
+        peer.addresses_at = Some(now + RATE_LIMITED_PAUSE);
+    }
+}
+
+/// Sends the address requests that are due.
 pub(super) fn request_addresses(ctx: &mut Context, now: Duration) {
     if !ctx.config.ask_addresses {
         return;
     }
-    let pause = if ctx.peers.outbound() < OUTBOUND_TARGET {
-        ADDRESSES_PERIOD + ADDRESS_REQUEST_MARGIN
-    } else {
-        ADDRESS_REQUEST_INTERVAL
-    };
+    let outbound = ctx.peers.outbound();
     let mut due = Vec::new();
     for (id, peer) in ctx.peers.iter_mut() {
-        if peer.status.is_some() && !peer.inbound() && now >= peer.next_addresses {
-            peer.next_addresses = now + pause;
+        let elapsed = peer
+            .addresses_at
+            .map_or(Duration::MAX, |at| now.saturating_sub(at));
+        if peer.status.is_some() && wants_addresses(outbound, peer.inbound(), elapsed) {
+            peer.addresses_at = Some(now);
             peer.exchanges_addresses = true;
             due.push(*id);
         }

@@ -21,7 +21,8 @@ use crate::network::gossip::{
     Delivery, Form, Orphan, Orphans, Outbox, Publication, RecentBlocks, Topics, ValidationQuota,
 };
 use crate::network::limits::{
-    MAX_BLOCK_VALIDATIONS, MAX_TRANSACTION_BYTES, MIN_BATCH_COST, ignored_quota, side_blocks_quota,
+    MAX_BLOCK_VALIDATIONS, MAX_TRANSACTION_BYTES, MIN_BATCH_COST, MIN_SIDE_BLOCK_COST,
+    ignored_quota, side_blocks_quota,
 };
 use crate::network::sync::{BlockValidationResult, ChainSnapshot, PeerStatus, SyncEvent};
 use crate::wire::BlockGossip;
@@ -55,7 +56,7 @@ pub(super) struct GossipRelay {
     /// Limits relayed batches to what a peer tolerates if it already has all of them.
     relayed: TokenBucket,
     /// Limits the bytes stored for blocks whose chain has no more work than our tip.
-    side_blocks: TokenBucket,
+    pub(super) side_blocks: TokenBucket,
     recent_blocks: RecentBlocks,
     orphans: Orphans,
     /// Blocks connected since the last announcement that gossip has not carried, oldest first.
@@ -326,24 +327,31 @@ impl GossipRelay {
         }
     }
 
-    /// Submits a gossiped block to the chain. Once the quota for side-chain blocks is used up,
-    /// submits only the header; sync downloads the block if its branch later gains more work.
+    /// Whether a gossiped block or header may be stored. Outside the best chain, it must fit the
+    /// quota. Sync downloads what was dropped if its branch later gains more work.
+    fn may_store(
+        &mut self,
+        ctx: &Context,
+        source: Option<PeerId>,
+        header: &BlockHeader,
+        bytes: usize,
+    ) -> bool {
+        exceeds_tip_work(ctx.chain.reader(), header)
+            || source.is_some_and(|source| ctx.is_allowed(&source))
+            || self
+                .side_blocks
+                .try_acquire(ctx.now(), bytes.max(MIN_SIDE_BLOCK_COST) as u64)
+    }
+
+    /// Submits a gossiped block to the chain.
     pub(super) fn submit_block(
         &mut self,
         ctx: &mut Context,
         source: Option<PeerId>,
         block: Arc<Block>,
     ) {
-        let now = ctx.now();
-        let bytes = u64::try_from(block.encoded_len()).unwrap_or(u64::MAX);
-        if !exceeds_tip_work(ctx.chain.reader(), &block.header)
-            && !source.is_some_and(|source| ctx.is_allowed(&source))
-            && !self.side_blocks.try_acquire(now, bytes)
-        {
+        if !self.may_store(ctx, source, &block.header, block.encoded_len()) {
             ctx.emit(Effect::BlockDropped(block.hash()));
-            if let Some(source) = source {
-                self.submit_header(ctx, source, block.header);
-            }
             return;
         }
         self.block_quota.begin(source, 1);
@@ -354,6 +362,9 @@ impl GossipRelay {
 
     /// Submits the header of an announced block, so that sync downloads the block.
     pub(super) fn submit_header(&mut self, ctx: &mut Context, source: PeerId, header: BlockHeader) {
+        if !self.may_store(ctx, Some(source), &header, header.encoded_len()) {
+            return;
+        }
         self.block_quota.begin(Some(source), 1);
         let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
         let call = validation::submit_gossip_header(chain, snapshots, source, header);

@@ -53,6 +53,7 @@ mod task_result;
 mod tests;
 mod ticks;
 mod tx_validation;
+mod uploads;
 mod validation;
 
 use std::io::ErrorKind;
@@ -250,6 +251,7 @@ impl Service {
                 cause,
                 ..
             } => {
+                self.connections.on_closed(connection_id);
                 if let Some(peer) = connections::on_disconnected(ctx, peer_id, connection_id, cause)
                 {
                     self.on_peer_disconnected(peer_id, &peer);
@@ -265,13 +267,16 @@ impl Service {
             }
             SwarmEvent::NewListenAddr { address, .. } => {
                 log::info!(%address, "listening");
+                self.dialing.dialer.retry_all(ctx.now());
                 if ctx.config.mdns {
-                    self.discovery.multicast.on_listen_address(&address);
+                    self.diagnoser.multicast.on_listen_address(&address);
                 }
                 self.publish_status();
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
                 log::info!(%address, "no longer listening");
+                self.connections
+                    .on_address_lost(ctx, &mut self.dialing.dialer, &address);
                 self.publish_status();
             }
             SwarmEvent::ListenerClosed { reason, .. } => {
@@ -334,7 +339,7 @@ impl Service {
             BehaviourEvent::Identify(_) => {}
             BehaviourEvent::Ping(event) => connections::on_ping(ctx, event),
             BehaviourEvent::Mdns(event) | BehaviourEvent::MdnsIpv6(event) => {
-                self.dialing.on_mdns(ctx, event)
+                self.dialing.on_mdns(ctx, &self.discovery, event)
             }
             BehaviourEvent::Upnp(event) => {
                 let addresses = &mut self.discovery.own_addresses;
@@ -349,7 +354,10 @@ impl Service {
                 self.dialing
                     .on_own_id_announced(ctx, &self.discovery, &addresses)
             }
-            BehaviourEvent::Kademlia(peer) => self.discovery.on_kademlia_peer(ctx, peer),
+            BehaviourEvent::Kademlia(peer) => {
+                self.discovery
+                    .on_kademlia_peer(ctx, &mut self.dialing.dialer, peer)
+            }
             BehaviourEvent::Status(event) => self.on_request_event(Protocol::Status, V1, event),
             BehaviourEvent::Headers(event) => self.on_request_event(Protocol::Headers, V1, event),
             BehaviourEvent::Blocks(event) => self.on_request_event(Protocol::Blocks, V1, event),
@@ -480,11 +488,10 @@ impl Service {
             }
             // Rate-limited: retry later.
             (Outgoing::Mempool, _) => self.mempool_sync.on_transactions_dropped(ctx, peer),
-            (Outgoing::Addresses, Reply::Message(Response::Addresses(list))) => {
-                self.discovery.on_addresses(ctx, peer, &list)
-            }
-            // Rate-limited: the next request follows at the usual interval.
-            (Outgoing::Addresses, _) => {}
+            (Outgoing::Addresses, Reply::Message(Response::Addresses(list))) => self
+                .discovery
+                .on_addresses(ctx, &mut self.dialing.dialer, peer, &list),
+            (Outgoing::Addresses, _) => discovery::on_rate_limited(ctx, &peer),
         }
     }
 
@@ -558,6 +565,7 @@ impl Service {
                     snapshot,
                 };
                 self.sync.handle(ctx, event);
+                ctx.emit(Effect::PublishStatus);
             }
             TaskResult::BlocksDecoded(request, result) => self.sync.on_blocks(ctx, request, result),
             TaskResult::BlocksValidated { results, snapshot } => {
@@ -570,11 +578,15 @@ impl Service {
                 peer,
                 protocol,
                 ticket,
+                upload,
                 bytes,
                 channel,
                 response,
             } => {
                 if self.server.on_built(ctx.now(), ticket, bytes) {
+                    if let Some(upload) = upload {
+                        self.server.uploads.charge(upload, bytes);
+                    }
                     ctx.send_response(peer, protocol, channel, response);
                 }
                 self.server.serve_next(ctx, &self.compact.machine);
@@ -754,6 +766,8 @@ impl Service {
             Command::LeaseAllowed(time, reply) => {
                 let _ = reply.send(self.allowed.lease_until(ctx.now() + time));
             }
+            #[cfg(test)]
+            Command::ExhaustSideBlocks => self.gossip.side_blocks.charge(1 << 30),
             #[cfg(test)]
             Command::Panic => panic!("boo in the network"),
         }

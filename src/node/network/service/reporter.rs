@@ -1,8 +1,10 @@
 //! Reports the network status and peer details to handles.
 
+use std::time::Duration;
+
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
-use quarry_core::util::millis;
+use quarry_core::util::{log, millis};
 use tokio::sync::watch;
 
 use super::bans::BanManager;
@@ -11,18 +13,51 @@ use super::discovery::Discovery;
 use super::gossip::GossipRelay;
 use super::sync::SyncDriver;
 use crate::network::discovery::peer_id_of;
+use crate::network::sync::PeerChains;
 use crate::network::transport::Bandwidth;
-use crate::network::{NetworkMetrics, NetworkStatus, PeerDetails, PeerInfo};
+use crate::network::{NetworkMetrics, NetworkStatus, PeerDetails, PeerInfo, SyncProgress};
+
+/// Minimum interval between log lines about the progress of a sync.
+const SYNC_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Owns the status channel and the bandwidth counters.
 pub(super) struct Reporter {
     status: watch::Sender<NetworkStatus>,
+    peer_chains: watch::Sender<PeerChains>,
     bandwidth: Bandwidth,
+    /// When progress was last logged, and what it was, until the node is synced.
+    logged: Option<(Duration, SyncProgress)>,
 }
 
 impl Reporter {
-    pub(super) fn new(status: watch::Sender<NetworkStatus>, bandwidth: Bandwidth) -> Self {
-        Self { status, bandwidth }
+    pub(super) fn new(
+        status: watch::Sender<NetworkStatus>,
+        peer_chains: watch::Sender<PeerChains>,
+        bandwidth: Bandwidth,
+    ) -> Self {
+        Self {
+            status,
+            peer_chains,
+            bandwidth,
+            logged: None,
+        }
+    }
+
+    pub(super) fn received_bytes(&self) -> u64 {
+        self.bandwidth.total().received
+    }
+
+    /// Logs the progress of a sync, and its end.
+    pub(super) fn log_sync(&mut self, ctx: &Context) {
+        let (now, peers) = (ctx.now(), *self.peer_chains.borrow());
+        let progress = SyncProgress::of(ctx.chain.reader(), peers, ctx.config.minimum_work);
+        let is_due = self.logged.map_or(progress.is_behind(), |(at, old)| {
+            !progress.is_behind() || old != progress && now >= at + SYNC_LOG_INTERVAL
+        });
+        if is_due {
+            log::info!("{progress}");
+            self.logged = progress.is_behind().then_some((now, progress));
+        }
     }
 
     /// Passes each peer's byte counters to its activity record.
@@ -41,6 +76,9 @@ impl Reporter {
         sync: &SyncDriver,
         gossip: &GossipRelay,
     ) {
+        let is_trusted = |key| ctx.peers.by_key(key).is_some_and(|id| ctx.is_trusted(&id));
+        let chains = sync.machine.peer_chains(is_trusted);
+        let have_chains_changed = self.peer_chains.send_replace(chains) != chains;
         let (peers, inbound) = ctx.peers.counts();
         let local = *ctx.swarm.local_peer_id();
         let with_id = |address: &Multiaddr| match peer_id_of(address) {
@@ -60,7 +98,8 @@ impl Reporter {
         };
         self.status.send_if_modified(|current| {
             // A change in the metrics alone does not wake subscribers.
-            let changed = current.active != status.active
+            let changed = have_chains_changed
+                || current.active != status.active
                 || current.peers != status.peers
                 || current.inbound != status.inbound
                 || current.sync != status.sync

@@ -11,6 +11,7 @@ use quarry_core::util::log;
 
 use super::context::{Context, response_bytes};
 use super::task_result::TaskResult;
+use super::uploads::{Upload, UploadBudget};
 use super::{block_responses, mempool_sync, validation};
 use crate::chain::ChainReader;
 use crate::network::NetworkError;
@@ -36,6 +37,7 @@ const MAX_RATE_LIMITED: u32 = 50;
 #[derive(Default)]
 pub(super) struct RequestServer {
     requests: InboundRequests,
+    pub(super) uploads: UploadBudget,
 }
 
 impl RequestServer {
@@ -127,7 +129,7 @@ impl RequestServer {
             match step {
                 BudgetAction::Build { ticket, bytes } => {
                     if let Some(queued) = self.requests.dequeue(now, ticket) {
-                        Self::build_response(ctx, compact, ticket, queued, bytes);
+                        self.build_response(ctx, compact, ticket, queued, bytes);
                     }
                 }
                 BudgetAction::Disconnect { peer } => self.disconnect_stalled(ctx, peer),
@@ -136,6 +138,7 @@ impl RequestServer {
     }
 
     fn build_response(
+        &mut self,
         ctx: &mut Context,
         compact: &CompactBlocks,
         ticket: Ticket,
@@ -151,8 +154,13 @@ impl RequestServer {
         let in_memory = in_memory_block(compact, &query).cloned();
         let reader = ctx.chain.reader().clone();
         let mempool = ctx.mempool.clone();
+        let (is_trusted, available) = (ctx.is_trusted(&peer), self.uploads.available(ctx.now()));
         ctx.tasks.spawn_blocking(move || {
+            let upload = (!is_trusted).then(|| Upload::of(&query, &reader));
             let response = match &query {
+                _ if upload.is_some_and(|kind| !available.contains(&kind)) => {
+                    Ok(Response::RateLimited.into())
+                }
                 Query::Headers(request) => Ok(validation::serve_headers(&reader, request).into()),
                 Query::Blocks(hashes, version) => {
                     block_responses::build(&reader, hashes, *version, budget)
@@ -167,6 +175,7 @@ impl RequestServer {
                     peer,
                     protocol,
                     ticket,
+                    upload,
                     bytes: response_bytes(&response),
                     channel,
                     response,

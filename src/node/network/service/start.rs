@@ -38,7 +38,7 @@ use crate::network::discovery::{PeerStore, Route, is_dialable, quic_address, soc
 use crate::network::gossip::MeshSize;
 use crate::network::limits::COMMAND_BUFFER;
 use crate::network::peers::{Dialer, Source, load_or_create_identity};
-use crate::network::sync::SyncState;
+use crate::network::sync::{PeerChains, SyncState};
 use crate::network::transport::{Bandwidth, NetworkKey, Shaper};
 use crate::network::{
     AddressError, Config, ControlError, Controls, Diagnosis, NetworkError, NetworkHandle,
@@ -151,12 +151,15 @@ pub(crate) fn start(
         metrics: NetworkMetrics::default(),
     });
     let (diagnosis, diagnosed) = watch::channel(Diagnosis::default());
+    let (peer_chains, known_chains) = watch::channel(PeerChains::default());
     let (allow_list, listed) = watch::channel(allowed.clone());
     let handle = NetworkHandle {
         chain_id: id,
         listen: config.listen.as_slice().into(),
         allowed: listed,
         diagnosis: diagnosed,
+        peer_chains: known_chains,
+        minimum_work: config.minimum_work,
         commands,
         status: watched,
         local_peer_id: local_peer_id.to_string(),
@@ -186,7 +189,7 @@ pub(crate) fn start(
             readded: ReaddedTransactions::default(),
             compact: CompactDriver::default(),
             server: RequestServer::default(),
-            reporter: Reporter::new(status, bandwidth),
+            reporter: Reporter::new(status, peer_chains, bandwidth),
             diagnoser: Diagnoser::new(diagnosis),
             maintenance_timer: Timer::new(MAINTENANCE_INTERVAL),
             save_timer: Timer::new(SAVE_INTERVAL),

@@ -9,6 +9,7 @@ use libp2p::gossipsub::{MessageAcceptance, MessageId};
 use libp2p::request_response::ResponseChannel;
 use quarry_core::primitives::{Block, BlockHash, Transaction};
 
+use super::uploads::Upload;
 use crate::network::compact::ReconstructionId;
 use crate::network::gossip::{Form, Publication};
 use crate::network::peers::{Misbehavior, TargetId};
@@ -45,6 +46,8 @@ pub(super) enum TaskResult {
         peer: PeerId,
         protocol: Protocol,
         ticket: Ticket,
+        /// The node-wide quota that applies, if the peer is untrusted.
+        upload: Option<Upload>,
         /// Size of the response.
         bytes: usize,
         channel: ResponseChannel<Reply>,

@@ -91,7 +91,11 @@ impl Service {
 
     /// Extends the stall timeouts of the requests whose responses are arriving.
     fn report_progress(&mut self, now: Duration) {
-        for (purpose, progress) in self.ctx.measure_responses() {
+        let (arriving, arrivals) = self.ctx.measure_responses();
+        self.sync
+            .machine
+            .on_traffic(now, self.reporter.received_bytes(), arrivals);
+        for (purpose, progress) in arriving {
             match purpose {
                 Outgoing::Sync(request) => self.sync.machine.on_progress(now, request, progress),
                 Outgoing::BlockTransactions(fill) => {
@@ -126,5 +130,6 @@ impl Service {
         self.diagnoser
             .update(ctx, &self.dialing.dialer, &self.sync, addresses);
         self.publish_status();
+        self.reporter.log_sync(&self.ctx);
     }
 }

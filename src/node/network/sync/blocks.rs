@@ -85,10 +85,17 @@ impl Sync {
             .filter_map(|source| {
                 let peer = self.peers.get(&source.key)?;
                 let elsewhere = peer.best().best_hash != self.snapshot.goal;
-                Some((peer.block_requests, peer.stalls, elsewhere, source.key))
+                Some((
+                    peer.block_requests,
+                    peer.stalls,
+                    elsewhere,
+                    peer.delivered_at,
+                    source.key,
+                ))
             })
             .collect();
         // Prefer idle peers, then peers with few stalls, then peers whose tip is the sync target.
+        // Equal peers take turns, so that the fast ones are found.
         usable.sort();
         let open = self.downloads.open_count();
         let share = open.div_ceil(usable.len().max(1)).clamp(1, MAX_BLOCKS);
@@ -104,7 +111,7 @@ impl Sync {
         share: usize,
         out: &mut Vec<SyncAction>,
     ) {
-        if !self.may_request() {
+        if !self.may_request_blocks() {
             return;
         }
         let block = self.downloads.average();

@@ -9,7 +9,7 @@ use super::constants::stall_timeout;
 use super::machine::Sync;
 use super::peer::{HeaderState, NextHeaders, Obstacle, Peer, RequestedClaim};
 use super::presync::HeadersPresync;
-use super::types::{HeadersValidationResult, PeerKey, SyncAction, SyncMisbehavior};
+use super::types::{HeadersValidationResult, IBD_THRESHOLD, PeerKey, SyncAction, SyncMisbehavior};
 use crate::network::limits::REQUEST_COST;
 use crate::wire::limits::{MAX_HEADERS, MAX_LOCATOR};
 
@@ -89,10 +89,22 @@ impl Sync {
             NextHeaders::IfBetter => MAX_HEADER_DOWNLOADS,
             NextHeaders::After(_) | NextHeaders::Restart => MAX_FORCED_HEADER_DOWNLOADS,
         };
-        let (mut count, mut same) = (0, false);
+        let (mut count, mut same, mut is_covered) = (0, false, false);
+        let height = peer.claimed.best_height;
         for peer in active {
             count += 1;
             same |= peer.claimed.best_hash == tip;
+            is_covered |=
+                peer.sent.is_some() && peer.claimed.best_height.abs_diff(height) <= IBD_THRESHOLD;
+        }
+        // While we are far behind, each new block has an unknown parent and changes the tips. It must
+        // not make every peer send the whole chain.
+        let is_far = height.saturating_sub(self.snapshot.best_header_height) as usize > MAX_HEADERS;
+        if is_far && (same || is_covered) && peer.presync.is_none() {
+            self.peers
+                .entry(key)
+                .and_modify(|peer| peer.next = NextHeaders::IfBetter);
+            return;
         }
         // Two peers with the same tip would send the same headers.
         let redundant = same && next == NextHeaders::IfBetter;

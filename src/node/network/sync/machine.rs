@@ -6,14 +6,16 @@ use std::time::Duration;
 
 use quarry_core::primitives::{Block, BlockHash, Work};
 
+use super::downlink::{Arrivals, Downlink};
 use super::downloads::{BlocksResponse, Download, Downloads, Reconstructing};
 use super::peer::{HeaderState, NextHeaders, Obstacle, Peer};
 use super::types::{
-    CandidateTips, ChainSnapshot, PeerKey, PeerStatus, RequestFailure, RequestId, SyncAction,
-    SyncEvent, SyncMisbehavior, SyncState,
+    CandidateTips, ChainSnapshot, PeerChains, PeerKey, PeerStatus, RequestFailure, RequestId,
+    SyncAction, SyncEvent, SyncMisbehavior, SyncState,
 };
 use super::unavailable_blocks::UnavailableBlocks;
 use crate::chain::PreparedBlock;
+use crate::network::limits::STALL_TIMEOUT;
 use crate::network::progress::Progress;
 
 /// Safety bound on requests in flight, far above what the download windows allow.
@@ -23,6 +25,8 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// A slow response gets no more time once this many bytes from other peers are waiting for it, or
 /// one slow link would set the pace of IBD.
 const MAX_WAITING_BYTES: usize = 4 << 20;
+/// Longest time for which our own busy link excuses a response: two full blocks at 107 kbit/s.
+const MAX_SHARED_TIME: Duration = Duration::from_secs(150);
 
 /// A request in flight.
 #[derive(Debug)]
@@ -36,6 +40,8 @@ enum Pending {
         stalled: bool,
         /// Whether the request was granted more time because its response was arriving.
         has_received: bool,
+        /// Whether it has shared our link with a request to another peer.
+        is_shared: bool,
     },
 }
 
@@ -62,6 +68,7 @@ pub struct Sync {
     pub(super) downloads: Downloads,
     pub(super) unavailable: UnavailableBlocks,
     pending: BTreeMap<RequestId, Pending>,
+    downlink: Downlink,
     next_request: u64,
     /// The latest time passed in by the caller.
     now: Duration,
@@ -83,6 +90,7 @@ impl Sync {
             downloads,
             unavailable: UnavailableBlocks::default(),
             pending: BTreeMap::new(),
+            downlink: Downlink::default(),
             next_request: 0,
             now: Duration::ZERO,
             progress_at: None,
@@ -168,6 +176,57 @@ impl Sync {
         }
     }
 
+    /// Records the bytes that the node has `received` in total, and keeps requests from stalling
+    /// while they compete for its link. A silent peer stalls once the other responses have ended.
+    pub(crate) fn on_traffic(&mut self, now: Duration, received: u64, arrivals: Arrivals) {
+        self.downlink.sample(now, received, arrivals);
+        let peers = self
+            .pending
+            .values()
+            .map(|(Pending::Headers(peer) | Pending::Blocks { peer, .. })| peer);
+        let has_several_peers = peers.clone().min() != peers.max();
+        let is_busy = self.downlink.is_busy(now)
+            && !(self.downlink.has_spare_capacity()
+                && self.downloads.held_bytes() >= MAX_WAITING_BYTES);
+        for pending in self.pending.values_mut() {
+            let stall_at = match pending {
+                Pending::Headers(peer) => {
+                    match self.peers.get_mut(peer).map(|it| &mut it.header_state) {
+                        // Only a download of blocks excuses them, or slow headers would excuse each other.
+                        Some(HeaderState::Requested { stall_at, .. })
+                            if !self.downloads.is_empty() =>
+                        {
+                            stall_at
+                        }
+                        _ => continue,
+                    }
+                }
+                Pending::Blocks {
+                    peer,
+                    requested_at,
+                    stall_at,
+                    stalled,
+                    is_shared,
+                    ..
+                } => {
+                    *is_shared |= has_several_peers;
+                    let is_reliable = self.peers.get(peer).is_some_and(|it| !it.is_unreliable);
+                    if *stalled
+                        || !*is_shared
+                        || !is_reliable
+                        || now > *requested_at + MAX_SHARED_TIME
+                    {
+                        continue;
+                    }
+                    stall_at
+                }
+            };
+            if is_busy {
+                *stall_at = (now + STALL_TIMEOUT).max(*stall_at);
+            }
+        }
+    }
+
     /// Replaces the list of blocks that are being reconstructed from compact blocks.
     pub(crate) fn set_reconstructions(
         &mut self,
@@ -234,6 +293,26 @@ impl Sync {
         }
     }
 
+    /// Returns the download and the best claim. A claim counts for a short time if its peer
+    /// `is_trusted`, and during a download if that peer has delivered headers.
+    pub(crate) fn peer_chains(&self, is_trusted: impl Fn(PeerKey) -> bool) -> PeerChains {
+        let first = self
+            .downloads
+            .first_height()
+            .filter(|_| self.is_downloading());
+        let credible = self.peers.iter().filter(|(key, peer)| {
+            self.claims_more(peer)
+                && (first.is_some() && peer.sent.is_some()
+                    || is_trusted(**key) && peer.credit_until > Some(self.now))
+        });
+        PeerChains {
+            download: first.map(|first| (self.snapshot.goal, first.saturating_sub(1))),
+            claim: credible
+                .map(|(_, peer)| peer.claimed)
+                .max_by_key(|claim| claim.work),
+        }
+    }
+
     /// Number of blocks between our tip and the best chain that is being downloaded or credibly
     /// claimed.
     pub fn blocks_behind(&self) -> u32 {
@@ -246,7 +325,10 @@ impl Sync {
             SyncState::Headers { target, .. } => target.max(goal),
             SyncState::Blocks { .. } | SyncState::Alone | SyncState::Synced { .. } => goal,
         };
-        target.saturating_sub(self.snapshot.tip_height)
+        // A chain with more work can be lower than our tip.
+        let missing = if goal > 0 { self.downloads.len() } else { 0 };
+        let missing = u32::try_from(missing).unwrap_or(u32::MAX);
+        target.saturating_sub(self.snapshot.tip_height).max(missing)
     }
 
     /// Returns the sizes of the internal collections.
@@ -332,6 +414,13 @@ impl Sync {
         self.pending.len() < MAX_REQUESTS
     }
 
+    /// Whether our own link can feed another block request.
+    pub(super) fn may_request_blocks(&self) -> bool {
+        let is_active = |it: &&Pending| matches!(it, Pending::Blocks { stalled: false, .. });
+        self.may_request()
+            && self.pending.values().filter(is_active).count() < self.downlink.max_requests()
+    }
+
     pub(super) fn record_headers_request(&mut self, request: RequestId, peer: PeerKey) {
         self.pending.insert(request, Pending::Headers(peer));
     }
@@ -356,6 +445,7 @@ impl Sync {
                 stall_at: now + timeout,
                 stalled: false,
                 has_received: false,
+                is_shared: false,
             },
         );
     }

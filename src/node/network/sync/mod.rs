@@ -28,6 +28,7 @@
 mod blocks;
 mod compat;
 mod constants;
+mod downlink;
 mod downloads;
 mod headers;
 mod machine;
@@ -42,6 +43,7 @@ mod tests;
 
 #[allow(deprecated)]
 pub use compat::*;
+pub(super) use downlink::Arrivals;
 pub(super) use downloads::{BlocksResponse, Download, Reconstructing};
 pub use machine::{Sizes, Sync};
 pub(super) use mempool::MempoolSync;
@@ -53,4 +55,4 @@ pub use types::{
     BlockValidationResult, CandidateTips, ChainSnapshot, HeadersValidationResult, PeerKey,
     PeerStatus, RequestFailure, RequestId, SyncMisbehavior, SyncState,
 };
-pub(super) use types::{SyncAction, SyncEvent};
+pub(super) use types::{IBD_THRESHOLD, PeerChains, SyncAction, SyncEvent};

@@ -271,9 +271,18 @@ pub enum SyncMisbehavior {
 
 /// A node more than this many blocks behind is in IBD. A few blocks in transit must not pause
 /// mining.
-const IBD_THRESHOLD: u32 = 6;
+pub(crate) const IBD_THRESHOLD: u32 = 6;
 
-/// The progress of chain sync.
+/// What sync knows about the better chains of its peers.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct PeerChains {
+    /// The tip of the chain whose blocks are arriving, and the height up to which we have them.
+    pub(crate) download: Option<(BlockHash, u32)>,
+    /// The best chain that a peer credibly claims beyond the known headers.
+    pub(crate) claim: Option<PeerStatus>,
+}
+
+/// The progress of chain sync, in heights. The node itself compares work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyncState {
     /// No peer has completed the status handshake.

@@ -5,6 +5,7 @@ mod bandwidth;
 mod close_timeout;
 mod failure;
 mod go_away;
+mod handshakes;
 mod psk;
 mod shaping;
 
@@ -31,6 +32,7 @@ use go_away::Yamux;
 pub(super) use bandwidth::Bandwidth;
 pub use bandwidth::ByteCounts;
 pub(super) use failure::{short_reason, why_unreachable};
+pub(super) use handshakes::Handshakes;
 pub(super) use psk::NetworkKey;
 pub use psk::{NetworkKeyError, check_network_key, create_network_key};
 pub(super) use shaping::Shaper;

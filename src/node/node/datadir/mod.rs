@@ -43,6 +43,7 @@ use quarry_core::util::input;
 use crate::chain::stored_spec;
 use crate::node::config::small_file::read_small_file;
 use crate::snapshot::Snapshots;
+use crate::storage::{network_path, path_by_id};
 
 /// A data directory, which holds the configuration, wallets and chains.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -125,7 +126,13 @@ impl DataDir {
 
     /// Returns the subdirectory of the network `spec`.
     pub fn network(&self, spec: &ChainSpec) -> NetworkDir {
-        NetworkDir(self.0.join(&spec.name))
+        NetworkDir(network_path(&self.0, spec))
+    }
+
+    /// Returns a subdirectory for `spec` alone, which [`Self::network`] prefers once it exists.
+    #[doc(hidden)]
+    pub fn network_by_id(&self, spec: &ChainSpec) -> NetworkDir {
+        NetworkDir(path_by_id(&self.0, spec))
     }
 
     /// Returns the subdirectories that hold a chain of a custom (not built-in) network, sorted by

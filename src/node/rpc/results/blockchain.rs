@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::fields::buffered_float;
+use crate::network::SyncProgress;
 
 /// The result of `getblockchaininfo`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -23,6 +24,8 @@ pub struct GetBlockchainInfo {
     pub(crate) mediantime: u32,
     pub(crate) verificationprogress: f64,
     pub initialblockdownload: bool,
+    /// Releases up to 27c1dc6 lack this.
+    pub sync: Option<SyncProgress>,
     pub chainwork: Work,
     pub(crate) size_on_disk: u64,
     pub(crate) pruned: bool,

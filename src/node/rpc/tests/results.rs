@@ -206,9 +206,10 @@ fn sample(schema: &Value, pointer: &str, keys: &mut Vec<String>) -> Value {
 }
 
 /// The keys that the node always sends, but that an earlier release lacks.
-const NEWER_KEYS: [&str; 19] = [
+const NEWER_KEYS: [&str; 20] = [
     "getbalances/mine/nonmempool",
     "getblock/coinbase_tx",
+    "getblockchaininfo/sync",
     "getmempoolinfo/maxdatacarriersize",
     "getmempoolinfo/permitbaremultisig",
     "getmininginfo/blockmintxfee",

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::{Hash, Hasher};
 use std::net::IpAddr;
 
+use itertools::Itertools;
 use libp2p::{Multiaddr, PeerId};
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +53,10 @@ const MAX_CLOCK_SKEW: u64 = 600;
 /// Age in seconds assigned to an address whose timestamp is in the future.
 const FUTURE_TIME_AGE: u64 = 5 * 86_400;
 /// Seconds before a new peer is redialed after a failure.
-const RETRY: u64 = 600;
+const RETRY: u64 = 20;
+/// Former peers that neither age nor failures remove. A small network may pause for months, and
+/// has no DNS seed from which to start again.
+const PERMANENT_PEERS: usize = 16;
 
 /// A range of addresses that one operator may control, as Bitcoin Core's netgroup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -112,6 +116,9 @@ struct Entry {
     /// Time of the last successful dial; 0 if none.
     #[serde(default, rename = "reached")]
     tried: u64,
+    /// Whether the peer has ever identified itself on a connection, in either direction.
+    #[serde(default)]
+    identified: bool,
     /// Time of the last failed dial; 0 if none.
     #[serde(default)]
     failed: u64,
@@ -133,13 +140,14 @@ impl Entry {
         newest.unwrap_or(NetGroup::Local)
     }
 
-    fn add(&mut self, address: &Multiaddr) {
-        if !self.addresses.contains(address) {
-            if self.addresses.len() >= MAX_PER_PEER {
-                self.addresses.remove(0);
-            }
-            self.addresses.push(address.clone());
+    /// Records that the peer is connected and listens at `address`, which outdates all failures.
+    fn confirm(&mut self, address: &Multiaddr, now: u64) {
+        (self.last_seen, self.failures) = (self.last_seen.max(now), 0);
+        self.addresses.retain(|other| other != address);
+        if self.addresses.len() >= MAX_PER_PEER {
+            self.addresses.remove(0);
         }
+        self.addresses.push(address.clone());
     }
 
     /// Picks the address to share for this peer: the newest that passes `may_see`, preferring TCP,
@@ -184,6 +192,17 @@ impl AddressBook {
         self.peers.values().map(|entry| entry.addresses.len()).sum()
     }
 
+    /// The known addresses of `peer` other than `current`, oldest first, and then `current`.
+    pub(crate) fn addresses_up_to(&self, peer: &PeerId, current: Multiaddr) -> Vec<Multiaddr> {
+        let entry = self.peers.get(peer);
+        let mut addresses = entry
+            .map(|entry| entry.addresses.clone())
+            .unwrap_or_default();
+        addresses.retain(|address| *address != current);
+        addresses.push(current);
+        addresses
+    }
+
     /// Records a successful dial of `peer` at `address`.
     pub(crate) fn mark_tried(&mut self, peer: PeerId, address: &Multiaddr, now: u64) {
         if !is_dialable(address) {
@@ -198,14 +217,13 @@ impl AddressBook {
             addresses: Vec::new(),
             last_seen: now,
             tried: now,
+            identified: false,
             failed: 0,
             failures: 0,
             source: group,
         });
         entry.tried = now;
-        entry.last_seen = entry.last_seen.max(now);
-        entry.failures = 0;
-        entry.add(address);
+        entry.confirm(address, now);
         while self.addresses() > MAX_ADDRESSES && self.evict_new() {}
     }
 
@@ -229,17 +247,32 @@ impl AddressBook {
     /// connection.
     pub(crate) fn identified(&mut self, peer: PeerId, address: &Multiaddr, now: u64) {
         let Some(ip) = ip_of(address) else { return };
-        match self.peers.get_mut(&peer) {
-            Some(entry) if is_dialable(address) => {
-                entry.last_seen = entry.last_seen.max(now);
-                entry.add(address);
-                while self.addresses() > MAX_ADDRESSES && self.evict_new() {}
-            }
-            Some(_) => {}
-            None => {
-                self.insert_new(peer, address, now, NetGroup::of(ip));
-            }
+        if !self.peers.contains_key(&peer) {
+            self.insert_new(peer, address, now, NetGroup::of(ip));
         }
+        if let Some(entry) = self.peers.get_mut(&peer).filter(|_| is_dialable(address)) {
+            entry.identified = true;
+            entry.confirm(address, now);
+            while self.addresses() > MAX_ADDRESSES && self.evict_new() {}
+        }
+    }
+
+    /// Whether `peer` may have moved to the `address` that the peer at `source` advertises, because
+    /// its known addresses fail.
+    pub(crate) fn may_have_moved(
+        &self,
+        peer: &PeerId,
+        address: &Multiaddr,
+        source: IpAddr,
+    ) -> bool {
+        let is_lost = |entry: &Entry| entry.failures > 0 && !entry.addresses.contains(address);
+        let works_there = |entry: &Entry| {
+            entry.identified && entry.failures == 0 && entry.addresses.last() == Some(address)
+        };
+        self.peers.get(peer).is_some_and(is_lost)
+            && in_scope(source, address)
+            && is_dialable(address)
+            && !self.peers.values().any(works_there)
     }
 
     /// Records an address advertised by the peer at `source`, with last-seen time `claimed`.
@@ -307,6 +340,7 @@ impl AddressBook {
             addresses: vec![address.clone()],
             last_seen: seen,
             tried: 0,
+            identified: false,
             failed: 0,
             failures: 0,
             source,
@@ -334,19 +368,35 @@ impl AddressBook {
 
     /// Records a failed dial.
     pub(crate) fn failed(&mut self, peer: &PeerId, now: u64) {
-        let Some(entry) = self.peers.get_mut(peer) else {
-            return;
+        if let Some(entry) = self.peers.get_mut(peer) {
+            entry.failures = entry.failures.saturating_add(1);
+            entry.failed = now;
+        }
+    }
+
+    /// The latest [`PERMANENT_PEERS`]. Tried peers come first, because anyone can connect to us.
+    fn permanent(&self) -> Vec<PeerId> {
+        let former = self
+            .peers
+            .iter()
+            .filter(|(_, entry)| entry.tried > 0 || entry.identified);
+        let latest = former.k_largest_by_key(PERMANENT_PEERS, |(_, entry)| {
+            (entry.tried > 0, entry.last_seen)
+        });
+        latest.map(|(peer, _)| *peer).collect()
+    }
+
+    /// Removes a peer that has failed for too long, and returns whether it did.
+    pub(crate) fn remove_if_failing(&mut self, peer: &PeerId, now: u64) -> bool {
+        let Some(entry) = self.peers.get(peer) else {
+            return false;
         };
-        entry.failures = entry.failures.saturating_add(1);
-        entry.failed = now;
         let is_bad = if entry.tried == 0 {
             entry.failures >= MAX_NEW_FAILURES
         } else {
             entry.failures >= MAX_FAILURES && entry.tried.saturating_add(MIN_FAILURE_AGE) < now
         };
-        if is_bad {
-            self.peers.remove(peer);
-        }
+        is_bad && !self.permanent().contains(peer) && self.peers.remove(peer).is_some()
     }
 
     /// Removes an address of `peer` at which a different peer ID was found.
@@ -361,8 +411,10 @@ impl AddressBook {
 
     /// Removes entries not seen for [`MAX_AGE`].
     pub(crate) fn expire(&mut self, now: u64) {
-        self.peers
-            .retain(|_, entry| entry.last_seen.saturating_add(MAX_AGE) >= now);
+        let permanent = self.permanent();
+        self.peers.retain(|peer, entry| {
+            entry.last_seen.saturating_add(MAX_AGE) >= now || permanent.contains(peer)
+        });
     }
 
     /// All tried peers, most recently dialed first.
@@ -375,7 +427,7 @@ impl AddressBook {
             .collect()
     }
 
-    /// Samples up to `max` new peers to dial, spread over netgroups and randomized by `salt`.
+    /// Samples up to `max` peers to dial, spread over netgroups and randomized by `salt`.
     pub(crate) fn candidates(
         &self,
         now: u64,
@@ -383,11 +435,12 @@ impl AddressBook {
         max: usize,
         skip: impl Fn(&PeerId) -> bool,
     ) -> Vec<PeerAddresses> {
-        let is_backing_off = |entry: &Entry| entry.failures > 0 && entry.failed + RETRY > now;
+        let is_backing_off =
+            |entry: &Entry| entry.failures > 0 && entry.failed.abs_diff(now) < RETRY;
         let usable = self
             .peers
             .iter()
-            .filter(|(peer, entry)| entry.tried == 0 && !is_backing_off(entry) && !skip(peer));
+            .filter(|(peer, entry)| !is_backing_off(entry) && !skip(peer));
         let chosen = spread(usable.collect(), salt, max);
         let located = chosen
             .into_iter()

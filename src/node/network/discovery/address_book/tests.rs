@@ -285,18 +285,25 @@ fn failing_addresses_are_removed() {
     table.add_advertised(new, &address([40, 1, 1, 1]), NOW, NOW, ip("30.1.1.1"));
     table.mark_tried(tried, &address([41, 1, 1, 1]), NOW);
     for failure in 0..20 {
-        let candidates = table.candidates(NOW + failure, 0, 8, |_| false);
+        let candidates = table.candidates(NOW + failure, 0, 8, |peer| *peer == tried);
         assert_eq!(
             candidates.len(),
             usize::from(failure == 0),
             "a failed peer is not retried at once"
         );
-        table.failed(&new, NOW + failure);
-        table.failed(&tried, NOW + failure);
+        for peer in [&new, &tried] {
+            table.failed(peer, NOW + failure);
+            table.remove_if_failing(peer, NOW + failure);
+        }
     }
-    assert_eq!(table.all_tried().len(), table.len());
-    table.failed(&tried, NOW + MIN_FAILURE_AGE + 1);
-    assert_eq!(table.len(), 0);
+    assert_eq!((table.all_tried().len(), table.len()), (1, 1));
+    // Only enough later peers can take the place of a former one.
+    for last in (1..).take(PERMANENT_PEERS) {
+        assert!(!table.remove_if_failing(&tried, NOW + MIN_FAILURE_AGE + 1));
+        table.mark_tried(PeerId::random(), &address([50, last, 1, 1]), NOW + 1);
+    }
+    assert!(!table.remove_if_failing(&tried, NOW + MIN_FAILURE_AGE));
+    assert!(table.remove_if_failing(&tried, NOW + MIN_FAILURE_AGE + 1));
 }
 
 #[test]

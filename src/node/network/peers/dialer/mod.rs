@@ -2,8 +2,8 @@
 //!
 //! Retries back off exponentially. The delay grows from 1 s to 10 s for manual peers, mDNS peers
 //! and peers lost in the last 10 minutes, so that LANs and outages recover within seconds. It grows
-//! from 5 s to 5 min for bootnodes and other known peers. Allowed peers are redialed several times
-//! per second, so that a link returns as soon as both of its ends allow it.
+//! from 5 s to 20 s for other peers, or to 5 min if they reject us. Allowed peers are redialed several
+//! times per second, so that a link returns as soon as both of its ends allow it.
 //!
 //! When all outbound slots are full, one extra target is dialed periodically and a random surplus
 //! connection is closed (see `slots::select_surplus`). Otherwise the two sides of a long partition
@@ -28,6 +28,8 @@ use crate::network::limits::{CONNECT_TO_ALL, OUTBOUND_TARGET};
 
 /// Maximum dial targets.
 const MAX_TARGETS: usize = 1_100;
+/// Maximum probes that wait for a slot, so that advertisements cannot fill the list of targets.
+const MAX_PROBES: usize = 64;
 /// Maximum addresses per target.
 const MAX_ADDRESSES: usize = 8;
 /// Maximum peer IDs remembered per target, since one DNS name can resolve to many nodes.
@@ -96,6 +98,41 @@ impl Dialer {
         Some(self.insert(Target::new(source, route, when)))
     }
 
+    /// Dials `address` once, to learn who is there. Without a peer ID, a false address can neither
+    /// delay the dials of a peer nor count against it.
+    pub(crate) fn probe(&mut self, address: Multiaddr, now: Duration) {
+        if self
+            .targets
+            .values()
+            .filter(|target| target.is_probe())
+            .count()
+            < MAX_PROBES
+        {
+            let route = Route::Addresses {
+                addresses: vec![address],
+                peer: None,
+            };
+            self.add(Source::Advertised, route, now);
+        }
+    }
+
+    /// Ends the backoff of unreachable targets, because this node's own network has changed.
+    pub(crate) fn retry_all(&mut self, now: Duration) {
+        for target in self
+            .targets
+            .values_mut()
+            .filter(|t| t.failures > 0 && !t.is_rejecting)
+        {
+            (target.failures, target.next) = (0, now);
+        }
+    }
+
+    /// Stops dialing a peer that has left the address book, unless the operator or mDNS has given it.
+    pub(crate) fn give_up(&mut self, peer: &PeerId) {
+        self.targets
+            .retain(|_, target| !(target.is_discovered() && target.leads_to(peer)));
+    }
+
     fn insert(&mut self, target: Target) -> TargetId {
         self.next_id += 1;
         let id = TargetId(self.next_id);
@@ -161,7 +198,9 @@ impl Dialer {
     /// Number of targets that are not suspended.
     fn known(&self, now: Duration) -> usize {
         let targets = self.targets.values();
-        targets.filter(|t| t.suspended_until <= now).count()
+        targets
+            .filter(|t| t.suspended_until <= now && !t.is_probe())
+            .count()
     }
 
     /// The desired number of outbound connections, or `None` to connect to all known peers.
@@ -389,6 +428,7 @@ impl Dialer {
         if target.in_flight == 0 && matches!(target.source, Source::OneShot | Source::Advertised) {
             self.targets.remove(&id);
         } else if target.in_flight == 0 {
+            target.is_rejecting = false;
             // Up to 25% jitter, different for each node, so that nodes do not dial in lockstep.
             let delay = target.delay(now);
             let jitter = self.salt.hash_one((id, target.failures)) % (millis(delay) / 4 + 1);
@@ -507,7 +547,9 @@ impl Dialer {
 
     /// Records that an attempt connected to `peer`.
     pub(crate) fn connected(&mut self, now: Duration, id: TargetId, peer: PeerId) {
-        if let Some(target) = self.targets.get_mut(&id) {
+        if self.targets.get(&id).is_some_and(Target::is_probe) {
+            self.targets.remove(&id);
+        } else if let Some(target) = self.targets.get_mut(&id) {
             target.in_flight = target.in_flight.saturating_sub(1);
             target.is_tried |= target.in_flight == 0;
             target.next = now;

@@ -9,7 +9,9 @@ use crate::network::discovery::{NetGroup, Route};
 /// Initial and maximum retry delay for urgent targets.
 pub(super) const FAST: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 /// Initial and maximum retry delay for other targets.
-const SLOW: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
+const SLOW: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(20));
+/// Maximum retry delay for a peer that runs but rejects us, or that we have evicted.
+const UNWANTED_DELAY: Duration = Duration::from_secs(300);
 /// Failures up to which an allowed peer is redialed on every tick (about five seconds).
 pub(super) const ALLOWED_QUICK_RETRIES: u32 = 50;
 /// Retry delay for an allowed peer after that.
@@ -18,7 +20,7 @@ const ALLOWED_DELAY: Duration = Duration::from_millis(300);
 pub(super) const LOST_URGENCY: Duration = Duration::from_secs(600);
 /// Failures after which an mDNS peer is no longer urgent (about ten minutes).
 const MDNS_MAX_FAILURES: u32 = 64;
-/// Failures after which a known peer is presumed offline (about five minutes).
+/// Failures after which a known peer is presumed offline (about two minutes).
 const KNOWN_MAX_FAILURES: u32 = 6;
 
 /// How we learned of a target, in descending order of priority.
@@ -71,6 +73,8 @@ pub(super) struct Target {
     pub(super) is_unresolved: bool,
     /// Whether an attempt or a connection has ever ended, in success or in failure.
     pub(super) is_tried: bool,
+    /// Whether `failures` counts rejections, rather than dials that did not connect.
+    pub(super) is_rejecting: bool,
     pub(super) failures: u32,
     pub(super) next: Duration,
     /// Attempts in flight.
@@ -95,6 +99,7 @@ impl Target {
             is_self: false,
             is_unresolved: false,
             is_tried: false,
+            is_rejecting: false,
             failures: 0,
             next: when,
             in_flight: 0,
@@ -107,6 +112,11 @@ impl Target {
     /// Whether the operator wants this target to stay connected.
     pub(super) fn is_persistent(&self) -> bool {
         matches!(self.source, Source::Allowed | Source::Manual)
+    }
+
+    /// Whether this is an address to which a known peer is said to have moved.
+    pub(super) fn is_probe(&self) -> bool {
+        self.source == Source::Advertised && self.route.peer().is_none()
     }
 
     /// Whether this is a manual DNS name without a peer ID. It may stand for many nodes, so it is
@@ -158,7 +168,11 @@ impl Target {
         let urgent = self.source == Source::Manual
             || self.lost_until > now
             || self.source == Source::Mdns && self.failures < MDNS_MAX_FAILURES;
-        let (first, limit) = if urgent { FAST } else { SLOW };
+        let (first, limit) = match (urgent, self.is_rejecting) {
+            (true, _) => FAST,
+            (false, true) => (SLOW.0, UNWANTED_DELAY),
+            (false, false) => SLOW,
+        };
         let doubled = first.saturating_mul(1 << self.failures.min(16));
         doubled.min(limit)
     }
@@ -211,16 +225,20 @@ impl Target {
     /// Schedules the next dial after the last connection to this target's peer has closed.
     pub(super) fn ended(&mut self, now: Duration, reason: DisconnectReason) {
         self.is_tried = true;
+        // A connection outdates the failures before it.
+        let is_rejection = reason == DisconnectReason::Rejected;
+        if !(self.is_rejecting && is_rejection) {
+            self.failures = 0;
+        }
+        self.is_rejecting = is_rejection;
         let pause = match reason {
             DisconnectReason::Lost | DisconnectReason::InboundClosed
                 if self.source == Source::Allowed =>
             {
-                self.failures = 0;
                 Duration::ZERO
             }
             DisconnectReason::Lost => {
                 self.lost_until = now + LOST_URGENCY;
-                self.failures = 0;
                 FAST.0
             }
             DisconnectReason::InboundClosed => FAST.0,
@@ -231,8 +249,7 @@ impl Target {
             }
             DisconnectReason::Evicted => {
                 self.lost_until = Duration::ZERO;
-                self.failures = 0;
-                SLOW.1
+                UNWANTED_DELAY
             }
         };
         self.next = if self.is_service() {

@@ -41,8 +41,7 @@ fn bootnode_dials_back_off() {
     let times = attempts(Source::Bootnode, 3_600_000);
     let gaps: Vec<_> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert!((5_000..=6_400).contains(&gaps[0]));
-    assert!(gaps.iter().all(|gap| *gap <= 375_100));
-    assert!(times.len() < 25);
+    assert!(gaps[2..].iter().all(|gap| (20_000..=25_100).contains(gap)));
 }
 
 #[test]
@@ -414,7 +413,7 @@ fn unlimited_suspension_does_not_overflow() {
     assert_eq!(dialer.due(ms(2_000), 0, &[], |_| false).len(), 1);
 }
 
-/// A node that returns at its old address must not wait out the 5-minute backoff.
+/// A node that returns at its old address must not wait out the backoff.
 #[test]
 fn peer_rediscovered_by_mdns_is_dialed_immediately() {
     let mut dialer = Dialer::default();
@@ -428,7 +427,7 @@ fn peer_rediscovered_by_mdns_is_dialed_immediately() {
         let id = *dialer.targets.keys().next().unwrap();
         dialer.failed(ms(now), id);
     }
-    assert!(dialer.due(ms(now + 200_000), 0, &[], |_| false).is_empty());
+    assert!(dialer.due(ms(now + 19_000), 0, &[], |_| false).is_empty());
     dialer.learn(Source::Known, peer, address(1), ms(now));
     assert!(dialer.due(ms(now), 0, &[], |_| false).is_empty());
     dialer.learn(Source::Mdns, peer, address(1), ms(now));

@@ -1,6 +1,7 @@
 //! Tests with whole network tasks on loopback.
 
 mod controls;
+mod public_port;
 mod stalls;
 mod tip_reports;
 

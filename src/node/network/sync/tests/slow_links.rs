@@ -4,7 +4,7 @@ use super::node::branch;
 use super::peer::Behavior;
 use super::simulation::Simulation;
 use crate::network::progress::Progress;
-use crate::network::sync::{PeerKey, Reconstructing};
+use crate::network::sync::{Arrivals, PeerKey, Reconstructing};
 use crate::network::testing::ms;
 
 /// Connects a peer with `length` blocks, and lets its block responses take `delay` ms.
@@ -99,4 +99,34 @@ fn block_under_reconstruction_is_requested_only_from_others_and_after_a_stall() 
     sim.run(20_100);
     assert_eq!(sim.tip().0, 1);
     assert_eq!(Vec::from_iter(sim.requested), [(other, 1)]);
+}
+
+/// Runs until `until` behind a link of 64 kbit/s, on which this many `responses` are arriving.
+fn run_shared(sim: &mut Simulation, responses: u32, until: u64) {
+    while sim.now < until {
+        let arrivals = Arrivals {
+            responses,
+            new_bytes: 800,
+        };
+        sim.sync.on_traffic(ms(sim.now), sim.now * 8, arrivals);
+        sim.run(sim.now + 100);
+    }
+}
+
+#[test]
+fn busy_link_gets_two_requests_and_silent_peers_are_replaced_once_it_is_idle() {
+    let mut sim = Simulation::new();
+    let chain = branch(&[], 1, 40);
+    run_shared(&mut sim, 0, 100);
+    for number in 1..=2 {
+        sim.connect(number, chain.clone(), Behavior::WithholdsBlocks);
+    }
+    run_shared(&mut sim, 2, 1_000);
+    for number in 3..=8 {
+        sim.connect(number, chain.clone(), Behavior::Honest);
+    }
+    run_shared(&mut sim, 2, 20_000);
+    assert_eq!((sim.in_flight.len(), sim.tip().0), (2, 0));
+    run_shared(&mut sim, 0, 24_000);
+    assert_eq!(sim.tip().0, 40);
 }

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use super::blocks::known_header;
 use crate::chain::{ChainReader, Tip, TipStatus};
-use crate::network::sync::SyncState;
+use crate::network::SyncProgress;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::core_types;
 use crate::rpc::json::core_types::difficulty;
@@ -41,10 +41,11 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "getblockchaininfo",
         params: &[],
-        description: "Returns the state of the block chain. Quarry: `chainid` identifies the network.",
+        description: "Returns the state of the block chain. Quarry: `chainid` identifies the network, and `sync` says why and how far the node is behind.",
         result: "{\"chain\": \"str\", \"chainid\": \"hex\", \"blocks\": n, \"headers\": n, \
 \"bestblockhash\": \"hex\", \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"time\": \
 n, \"mediantime\": n, \"verificationprogress\": n, \"initialblockdownload\": true|false, \
+\"sync\": {\"state\": \"str\", \"height\": n, \"target\": n}, \
 \"chainwork\": \"hex\", \"size_on_disk\": n, \"pruned\": false, \"warnings\": [\"str\", ...]} \
 (object)",
         run: getblockchaininfo,
@@ -167,20 +168,10 @@ fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
 
 fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> GetBlockchainInfo {
     let best = reader.best_header();
-    let known = f64::from(best.height.max(tip.height));
-    let progress = if known > 0.0 {
-        f64::from(tip.height) / known
-    } else {
-        1.0
+    let sync = match &call.context.network {
+        Some(network) => network.sync_progress(reader),
+        None => SyncProgress::offline(reader),
     };
-    // IBD is derived from both the best header and the peers' heights. A lag of a few blocks does
-    // not count: headers precede every new block, and some blocks never arrive.
-    let known = SyncState::Blocks {
-        height: tip.height,
-        target: best.height,
-    };
-    let network = call.context.network.as_ref();
-    let peers_are_ahead = network.is_some_and(|network| network.status().borrow().sync.is_behind());
     GetBlockchainInfo {
         chain: reader.spec().name.clone(),
         chainid: reader.spec().chain_id(),
@@ -192,8 +183,9 @@ fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> GetBlockchain
         difficulty: difficulty(tip.header.bits),
         time: tip.header.time,
         mediantime: tip.median_time_past,
-        verificationprogress: progress,
-        initialblockdownload: known.is_behind() || peers_are_ahead,
+        verificationprogress: sync.fraction(),
+        initialblockdownload: sync.is_behind(),
+        sync: Some(sync),
         chainwork: tip.chainwork,
         size_on_disk: size_on_disk(&call.context.database),
         pruned: false,

@@ -59,13 +59,11 @@ fn check_ready_to_mine(context: &RpcContext) -> Result<(), RpcError> {
         return Ok(());
     }
     let expects_peers = context.expects_peers && !network.diagnosis().has_only_itself;
-    let status = network.status();
-    let status = status.borrow();
-    if expects_peers && status.peers == 0 {
+    if expects_peers && network.status().borrow().peers == 0 {
         let message = "Quarry is not connected!";
         return Err(RpcError::new(code::CLIENT_NOT_CONNECTED, message));
     }
-    if status.sync.is_initial_block_download() {
+    if network.sync_progress(context.reader()).pauses_mining() {
         let message = "Quarry is in initial sync and waiting for blocks...";
         return Err(RpcError::new(code::CLIENT_IN_INITIAL_DOWNLOAD, message));
     }

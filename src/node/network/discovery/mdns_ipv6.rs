@@ -1,0 +1,204 @@
+//! libp2p's mDNS discovery over IPv6, with one socket.
+//!
+//! libp2p's own behaviour starts a responder for every IPv6 address, and each container adds an
+//! address. All responders use the default interface and answer each other, so the packets on the
+//! LAN grow with the square of their number. libp2p has no way to select the addresses.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::io;
+use std::net::{Ipv6Addr, SocketAddr};
+use std::task::{Context, Poll};
+
+use hickory_proto::op::{Message, MessageType, OpCode, Query};
+use hickory_proto::rr::rdata::{PTR, TXT};
+use hickory_proto::rr::{Name, RData, Record, RecordType};
+use libp2p::swarm::{FromSwarm, NetworkBehaviour, ToSwarm};
+use libp2p::{Multiaddr, PeerId, mdns};
+use quarry_core::os::interfaces::is_on_link;
+use quarry_core::util::log;
+use tokio::io::ReadBuf;
+use tokio::net::UdpSocket;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
+
+use super::multiaddr::{ip_of, is_dialable, peer_id_of, strip_peer_id};
+use super::multicast::{MDNS_PORT, share_port};
+use super::without_streams::without_streams;
+use crate::network::limits::{MAX_MDNS_PEERS, MDNS_QUERY, MDNS_TTL};
+
+const GROUP: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0xfb);
+/// The size of libp2p's receive buffer.
+const MAX_PACKET: usize = 4096;
+/// The addresses in a response, which then fits into that buffer.
+const MAX_ANNOUNCED: usize = 16;
+
+/// Reports each peer and address when it appears, also for our own peer ID.
+pub(crate) struct MdnsIpv6 {
+    local: PeerId,
+    listening: Vec<Multiaddr>,
+    /// Opened before a query if it is missing, because an interface may have appeared.
+    socket: Option<UdpSocket>,
+    queries: Interval,
+    /// When each address was last announced.
+    seen: HashMap<(PeerId, Multiaddr), Instant>,
+}
+
+fn service() -> Name {
+    Name::from_ascii("_p2p._udp.local.").expect("the name is valid")
+}
+
+fn open() -> io::Result<UdpSocket> {
+    let socket = share_port(Ipv6Addr::UNSPECIFIED.into())?;
+    socket.join_multicast_v6(&GROUP, 0)?;
+    UdpSocket::from_std(socket)
+}
+
+fn is_announced(address: &Multiaddr) -> bool {
+    is_dialable(address) && ip_of(address).is_some_and(|ip| ip.is_ipv6() && !ip.is_loopback())
+}
+
+/// Returns the peers in the `dnsaddr` entries of a response.
+fn announced_peers(response: &Message) -> impl Iterator<Item = (PeerId, Multiaddr)> {
+    let texts = response
+        .additionals
+        .iter()
+        .flat_map(|record| match &record.data {
+            RData::TXT(text) => &text.txt_data[..],
+            _ => &[],
+        });
+    texts.filter_map(|text| {
+        let address = str::from_utf8(text)
+            .ok()?
+            .strip_prefix("dnsaddr=")?
+            .parse()
+            .ok()?;
+        let peer = peer_id_of(&address)?;
+        Some((peer, strip_peer_id(&address))).filter(|(_, at)| is_announced(at))
+    })
+}
+
+impl MdnsIpv6 {
+    /// Must be called inside a tokio runtime.
+    pub(crate) fn new(local: PeerId) -> Self {
+        let mut queries = interval(MDNS_QUERY);
+        queries.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Self {
+            local,
+            listening: Vec::new(),
+            socket: None,
+            queries,
+            seen: HashMap::new(),
+        }
+    }
+
+    pub(crate) fn lists(&self, peer: &PeerId) -> bool {
+        self.seen.keys().any(|(listed, _)| listed == peer)
+    }
+
+    fn response(&self, id: u16) -> Message {
+        let (local, ttl) = (self.local, MDNS_TTL.as_secs() as u32);
+        let name = Name::from_ascii(format!("{local}.")).expect("a peer ID is a valid label");
+        let mut response = Message::response(id, OpCode::Query);
+        response.metadata.authoritative = true;
+        response.add_answer(Record::from_rdata(
+            service(),
+            ttl,
+            RData::PTR(PTR(name.clone())),
+        ));
+        for address in self.listening.iter().take(MAX_ANNOUNCED) {
+            let text = TXT::new(vec![format!("dnsaddr={address}/p2p/{local}")]);
+            response.add_additional(Record::from_rdata(name.clone(), ttl, RData::TXT(text)));
+        }
+        response
+    }
+
+    fn send(&self, message: &Message) {
+        let group = SocketAddr::from((GROUP, MDNS_PORT)).into();
+        // tokio does not know yet that a new socket is writable, so this bypasses it.
+        if let (Some(socket), Ok(bytes)) = (&self.socket, message.to_vec())
+            && let Err(error) = socket2::SockRef::from(socket).send_to(&bytes, &group)
+        {
+            log::debug!(%error, "cannot send an mDNS packet over IPv6");
+        }
+    }
+
+    /// Responds to a query, or returns the new addresses of a response.
+    fn handle(&mut self, message: &Message, sender: SocketAddr) -> Vec<(PeerId, Multiaddr)> {
+        if message.metadata.message_type == MessageType::Query {
+            let is_for_us = message
+                .queries
+                .iter()
+                .any(|query| *query.name() == service());
+            if is_for_us && !self.listening.is_empty() && is_on_link(sender.ip()) {
+                self.send(&self.response(message.metadata.id));
+            }
+            return Vec::new();
+        }
+        let is_new = |entry: &(PeerId, Multiaddr)| {
+            self.seen.len() < MAX_MDNS_PEERS
+                && is_on_link(sender.ip())
+                && self.seen.insert(entry.clone(), Instant::now()).is_none()
+        };
+        announced_peers(message).filter(is_new).collect()
+    }
+}
+
+impl NetworkBehaviour for MdnsIpv6 {
+    type ToSwarm = mdns::Event;
+
+    without_streams!();
+
+    fn on_swarm_event(&mut self, event: FromSwarm) {
+        match event {
+            FromSwarm::NewListenAddr(new) if is_announced(new.addr) => {
+                self.listening.push(new.addr.clone());
+                // The default interface may have changed.
+                self.socket = None;
+                self.queries.reset_immediately();
+            }
+            FromSwarm::ExpiredListenAddr(old) => self.listening.retain(|at| at != old.addr),
+            _ => {}
+        }
+    }
+
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<ToSwarm<mdns::Event, Infallible>> {
+        while self.queries.poll_tick(context).is_ready() {
+            self.seen.retain(|_, at| at.elapsed() < MDNS_TTL);
+            self.socket = self.socket.take().or_else(|| open().ok());
+            let mut query = Message::new(0, MessageType::Query, OpCode::Query);
+            self.send(query.add_query(Query::query(service(), RecordType::PTR)));
+        }
+        let mut bytes = [0; MAX_PACKET];
+        while let Some(socket) = &self.socket {
+            let mut packet = ReadBuf::new(&mut bytes);
+            let Poll::Ready(Ok(sender)) = socket.poll_recv_from(context, &mut packet) else {
+                break;
+            };
+            let found = Message::from_vec(packet.filled()).map(|it| self.handle(&it, sender));
+            if let Some(found) = found.ok().filter(|found| !found.is_empty()) {
+                return Poll::Ready(ToSwarm::GenerateEvent(mdns::Event::Discovered(found)));
+            }
+        }
+        Poll::Pending
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Covers libp2p pitfall 15.
+    #[tokio::test]
+    async fn response_from_the_link_reports_an_address_once() {
+        let [mut one, mut other] = [(); 2].map(|()| MdnsIpv6::new(PeerId::random()));
+        one.listening.push("/ip6/fd00::1/tcp/7667".parse().unwrap());
+        let response = Message::from_vec(&one.response(0).to_vec().unwrap()).unwrap();
+        let mut from = |sender: &str| other.handle(&response, sender.parse().unwrap());
+        assert_eq!(from("[2001:db8::1]:5353"), []);
+        assert_eq!(
+            from("[fe80::1]:5353"),
+            [(one.local, one.listening[0].clone())]
+        );
+        assert_eq!(from("[fe80::1]:5353"), []);
+    }
+}

@@ -1,0 +1,77 @@
+//! Lets the connection gate abort an inbound handshake, which libp2p's swarm cannot do.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
+
+use futures::FutureExt;
+use futures::future::{AbortHandle, BoxFuture, abortable};
+use libp2p::core::transport::{Boxed, DialOpts, ListenerId, TransportError, TransportEvent};
+use libp2p::{Multiaddr, Transport};
+use quarry_core::util::sync::lock;
+
+/// Passes on the latest inbound handshake. The swarm shows each connection to the gate before it
+/// polls the transport again.
+#[derive(Clone, Default)]
+pub(crate) struct Handshakes(Arc<Mutex<Option<AbortHandle>>>);
+
+impl Handshakes {
+    pub(crate) fn watch<T: 'static>(&self, inner: Boxed<T>) -> Watched<T> {
+        Watched {
+            inner,
+            handshakes: self.clone(),
+        }
+    }
+
+    pub(crate) fn take_latest(&self) -> Option<AbortHandle> {
+        lock(&self.0).take()
+    }
+}
+
+pub(crate) struct Watched<T> {
+    inner: Boxed<T>,
+    handshakes: Handshakes,
+}
+
+impl<T: 'static> Transport for Watched<T> {
+    type Output = T;
+    type Error = io::Error;
+    type ListenerUpgrade = BoxFuture<'static, io::Result<T>>;
+    type Dial = BoxFuture<'static, io::Result<T>>;
+
+    fn listen_on(
+        &mut self,
+        id: ListenerId,
+        address: Multiaddr,
+    ) -> Result<(), TransportError<io::Error>> {
+        self.inner.listen_on(id, address)
+    }
+
+    fn remove_listener(&mut self, id: ListenerId) -> bool {
+        self.inner.remove_listener(id)
+    }
+
+    fn dial(
+        &mut self,
+        address: Multiaddr,
+        options: DialOpts,
+    ) -> Result<Self::Dial, TransportError<io::Error>> {
+        self.inner.dial(address, options)
+    }
+
+    fn poll(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<TransportEvent<Self::ListenerUpgrade, io::Error>> {
+        let event = std::task::ready!(Pin::new(&mut self.inner).poll(context));
+        Poll::Ready(event.map_upgrade(|handshake| {
+            let (handshake, handle) = abortable(handshake);
+            *lock(&self.handshakes.0) = Some(handle);
+            let dropped = |_| Err(io::Error::other("too many unfinished handshakes"));
+            handshake
+                .map(move |result| result.unwrap_or_else(dropped))
+                .boxed()
+        }))
+    }
+}
