@@ -94,7 +94,10 @@ pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult {
     }
     while chain.initialblockdownload || chain.blocks < target.min(chain.headers) {
         let stalled = last_progress.elapsed();
+        let state = chain.sync.map(|sync| sync.state);
         match (is_far_behind(&chain), chain.initialblockdownload) {
+            // On a slow link, one response can take minutes.
+            _ if state == Some(SyncStage::Downloading) => {}
             (true, _) if stalled >= STALL_TIMEOUT => {
                 let peers = context.command("peers");
                 return give_up(

@@ -15,6 +15,7 @@ use quarry_node::rpc::{Client, code};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::default_network;
 use crate::cli::backend::{Backend, IfMissing};
 use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
@@ -135,7 +136,7 @@ fn format_text(context: &Context, status: &Status) -> String {
             "Network",
             format!(
                 "{} (chain id {})",
-                context.spec.name,
+                default_network::local_name(context, &context.spec),
                 context.spec.chain_id().short()
             ),
         ),

@@ -17,12 +17,13 @@ use tracing_subscriber::util::SubscriberInitExt;
 /// Default filters for dependencies that are noisy at `info`. Two are also noisy at `warn`:
 /// gossipsub when a block received by gossip is not republished, and yamux when a connection is
 /// lost before it is closed. mDNS logs an error for every packet on an interface without multicast,
-/// which the network reports once.
-const QUIET: [&str; 7] = [
+/// which the network reports once. Request-response warns whenever a slow link delays a few streams.
+const QUIET: [&str; 8] = [
     "libp2p=warn",
     "libp2p_gossipsub=error",
     "libp2p_gossipsub::protocol=warn",
     "libp2p_mdns=off",
+    "libp2p_request_response=error",
     "multistream_select=warn",
     "yamux=error",
     "netlink=warn",

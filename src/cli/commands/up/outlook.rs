@@ -57,7 +57,7 @@ impl Outlook {
         {
             let (time, spacing) = (format::duration(time), format::duration(spacing));
             text += &format!(
-                "Blocks are slow ({time} instead of {spacing}): miners have probably left.\n"
+                "Blocks are slow ({time} instead of {spacing}): miners have left or are too few.\n"
             );
         }
         text
@@ -87,8 +87,8 @@ impl Outlook {
         {
             self.heights.push_back((now, progress.height));
         }
-        let ((begin, first), (end, last)) = (*self.heights.front()?, *self.heights.back()?);
-        let each = (end - begin).checked_div(last - first)?;
+        let ((begin, first), (_, last)) = (*self.heights.front()?, *self.heights.back()?);
+        let each = (now - begin).checked_div(last - first)?;
         Some(
             each.saturating_mul(progress.target.saturating_sub(last))
                 .as_secs()

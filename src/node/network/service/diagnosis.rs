@@ -234,6 +234,6 @@ fn why_none_yet(ctx: &Context, dialer: &Dialer) -> &'static str {
     } else if ctx.now() < LISTEN_DELAY || ctx.swarm.listeners().any(is_on_lan) {
         "mDNS has found no other node, and no --peer or --bootnode is given"
     } else {
-        "the node listens only on loopback or link-local IPv6 addresses, where mDNS does not work, and no --peer or --bootnode is given"
+        "the node listens only on loopback or link-local IPv6 addresses, where mDNS does not work, and no --peer or --bootnode is given; after a move to a LAN without IPv4, restart the node"
     }
 }

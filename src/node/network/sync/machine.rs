@@ -10,8 +10,8 @@ use super::downlink::{Arrivals, Downlink};
 use super::downloads::{BlocksResponse, Download, Downloads, Reconstructing};
 use super::peer::{HeaderState, NextHeaders, Obstacle, Peer};
 use super::types::{
-    CandidateTips, ChainSnapshot, PeerChains, PeerKey, PeerStatus, RequestFailure, RequestId,
-    SyncAction, SyncEvent, SyncMisbehavior, SyncState,
+    CandidateTips, ChainSnapshot, IBD_THRESHOLD, PeerChains, PeerKey, PeerStatus, RequestFailure,
+    RequestId, SyncAction, SyncEvent, SyncMisbehavior, SyncState,
 };
 use super::unavailable_blocks::UnavailableBlocks;
 use crate::chain::PreparedBlock;
@@ -27,6 +27,8 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_WAITING_BYTES: usize = 4 << 20;
 /// Longest time for which our own busy link excuses a response: two full blocks at 107 kbit/s.
 const MAX_SHARED_TIME: Duration = Duration::from_secs(150);
+/// The same during IBD. After small blocks, two responses can have 4 MiB each.
+const MAX_SHARED_TIME_IN_IBD: Duration = Duration::from_secs(600);
 
 /// A request in flight.
 #[derive(Debug)]
@@ -40,8 +42,8 @@ enum Pending {
         stalled: bool,
         /// Whether the request was granted more time because its response was arriving.
         has_received: bool,
-        /// Whether it has shared our link with a request to another peer.
-        is_shared: bool,
+        /// How long our own busy link may excuse it. That is zero for a lone request near the tip.
+        shared_time: Duration,
     },
 }
 
@@ -180,11 +182,11 @@ impl Sync {
     /// while they compete for its link. A silent peer stalls once the other responses have ended.
     pub(crate) fn on_traffic(&mut self, now: Duration, received: u64, arrivals: Arrivals) {
         self.downlink.sample(now, received, arrivals);
-        let peers = self
-            .pending
-            .values()
-            .map(|(Pending::Headers(peer) | Pending::Blocks { peer, .. })| peer);
-        let has_several_peers = peers.clone().min() != peers.max();
+        let allowed_time = match self.pending.len() {
+            _ if self.downloads.len() > IBD_THRESHOLD as usize => MAX_SHARED_TIME_IN_IBD,
+            0 | 1 => Duration::ZERO,
+            _ => MAX_SHARED_TIME,
+        };
         let is_busy = self.downlink.is_busy(now)
             && !(self.downlink.has_spare_capacity()
                 && self.downloads.held_bytes() >= MAX_WAITING_BYTES);
@@ -205,19 +207,25 @@ impl Sync {
                     peer,
                     requested_at,
                     stall_at,
-                    stalled,
-                    is_shared,
+                    shared_time,
+                    has_received,
                     ..
                 } => {
-                    *is_shared |= has_several_peers;
-                    let is_reliable = self.peers.get(peer).is_some_and(|it| !it.is_unreliable);
-                    if *stalled
-                        || !*is_shared
-                        || !is_reliable
-                        || now > *requested_at + MAX_SHARED_TIME
-                    {
+                    *shared_time = allowed_time.max(*shared_time);
+                    let is_excused = is_busy && now < *requested_at + *shared_time;
+                    let Some(peer) = self
+                        .peers
+                        .get_mut(peer)
+                        .filter(|it| is_excused && !it.is_unreliable)
+                    else {
                         continue;
-                    }
+                    };
+                    // If this much time comes to nothing, the peer is not excused again.
+                    *has_received |= now >= *requested_at + PROGRESS_TIMEOUT;
+                    // Blocks are on their way, so the miner must not take them for withheld.
+                    self.progress_at = Some(now);
+                    self.unavailable.update(now, None);
+                    peer.undelivered_since = None;
                     stall_at
                 }
             };
@@ -445,7 +453,7 @@ impl Sync {
                 stall_at: now + timeout,
                 stalled: false,
                 has_received: false,
-                is_shared: false,
+                shared_time: Duration::ZERO,
             },
         );
     }

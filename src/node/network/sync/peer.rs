@@ -138,7 +138,7 @@ pub(super) struct Peer {
     /// Whether a slow response has come to nothing. The peer is then not granted more time again.
     pub(super) is_unreliable: bool,
     /// Since when the peer has delivered none of the requested blocks of its own chain.
-    undelivered_since: Option<Duration>,
+    pub(super) undelivered_since: Option<Duration>,
     /// How many times in a row the peer was found to be withholding blocks.
     withheld: u32,
     /// When the peer last delivered a block.

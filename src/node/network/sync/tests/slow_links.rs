@@ -130,3 +130,15 @@ fn busy_link_gets_two_requests_and_silent_peers_are_replaced_once_it_is_idle() {
     run_shared(&mut sim, 0, 24_000);
     assert_eq!(sim.tip().0, 40);
 }
+
+#[test]
+fn response_that_takes_minutes_on_a_busy_link_is_still_a_download() {
+    let mut sim = Simulation::new();
+    connect_slow(&mut sim, Behavior::Honest, 8, 250_000);
+    for second in 1..250 {
+        run_shared(&mut sim, 2, second * 1_000);
+        assert!(sim.sync.is_downloading(), "after {second} s");
+    }
+    run_shared(&mut sim, 0, 251_000);
+    assert_eq!(sim.tip().0, 8);
+}

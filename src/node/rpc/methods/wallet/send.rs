@@ -164,7 +164,9 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
         let highest = coins
             .filter_map(|it| origin(&context, store, it.outpoint, it.coin))
             .max();
-        let shallow_origin = highest.filter(|it| store.confirmations_at(*it) < SHALLOW_DEPTH);
+        // No fork replaces the genesis block.
+        let shallow_origin =
+            highest.filter(|it| *it > 0 && store.confirmations_at(*it) < SHALLOW_DEPTH);
         let earlier = fate::repeated_by(&context, open, &prepared.tx);
         let signed = spend::send(&context, open, prepared, TxMetadata::default())?;
         Ok(json!(SendFrom {
