@@ -204,6 +204,8 @@ fn nodes_join_late_and_return_to_their_places_and_get_their_settings_back() {
     for keeps_its_key in [true, false] {
         hosts[2].kill();
         wait_for(&lab, "up", json!([true, true, false]));
+        lab.run("wait --nodes 3 --timeout 1ms")
+            .fails(1, &["node 3 is not running"]);
         if !keeps_its_key {
             fs::remove_file(hosts[2].datadir.file("lab/node.key")).unwrap();
         }

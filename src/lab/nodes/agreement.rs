@@ -22,7 +22,14 @@ pub(super) fn wait(reconciler: &Reconciler, wait: Wait) -> Result<Outcome, LabEr
     loop {
         match sides(reconciler).map_or_else(Some, |sides| wait.obstacle(&sides)) {
             None => return Ok(Outcome::done(AGREED)),
-            Some(why) if begin.elapsed() >= wait.timeout() => return Err(wait.timed_out(&why)),
+            Some(why) if begin.elapsed() >= wait.timeout() => {
+                let mut down = reconciler.cluster.nodes();
+                down.retain(|node| node.client().is_err());
+                let down = down
+                    .iter()
+                    .map(|node| format!("; node {} is not running", node.number));
+                return Err(wait.timed_out(&(why + &down.collect::<String>())));
+            }
             Some(_) => reconciler.cluster.sleep(POLL_INTERVAL)?,
         }
     }

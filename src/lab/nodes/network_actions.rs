@@ -32,7 +32,10 @@ pub(super) fn cut(
     let mut trial = reconciler.desired().clone();
     partition(&mut trial)?;
     // Students have their first coins already.
-    let needs_coins = trial.mining && !cluster.has_scenario && trial.students.nodes.is_empty();
+    let needs_coins = trial.mining
+        && !cluster.lacks_miners()
+        && !cluster.has_scenario
+        && trial.students.nodes.is_empty();
     let funded = if fund.unwrap_or(needs_coins) {
         Wallets::new(reconciler).fund_before_split()?
     } else {

@@ -77,8 +77,16 @@ struct StartupDelay {
 }
 
 impl StartupDelay {
-    fn lasts(self, sync: &SyncState, is_meeting_peers: bool, uptime: Duration) -> bool {
+    fn lasts(
+        self,
+        sync: &SyncState,
+        is_meeting_peers: bool,
+        height: u32,
+        uptime: Duration,
+    ) -> bool {
         let end = match sync {
+            // A chain of its own would later replace every block of the network.
+            _ if is_meeting_peers && height == 0 => Duration::MAX,
             _ if is_meeting_peers => STARTUP_TIMEOUT,
             SyncState::Headers { .. } | SyncState::Blocks { .. } => STARTUP_TIMEOUT,
             SyncState::Alone if self.knows_peers => KNOWN_PEER_TIMEOUT,
@@ -113,7 +121,9 @@ pub(super) async fn gate(
         loop {
             let is_meeting_peers = network.diagnosis().is_meeting_peers;
             let sync = status.borrow_and_update().sync;
-            delay = delay.filter(|delay| delay.lasts(&sync, is_meeting_peers, began.elapsed()));
+            delay = delay.filter(|delay| {
+                delay.lasts(&sync, is_meeting_peers, chain.tip().height, began.elapsed())
+            });
             let may_work = delay.is_none() && !network.sync_progress(&chain).pauses_mining();
             if works != Some(may_work) {
                 if mines {
@@ -166,7 +176,7 @@ mod tests {
             knows_peers,
             mdns: !knows_peers,
         };
-        (0..100).find(|at| !delay.lasts(&sync, is_meeting_peers, Duration::from_secs(*at)))
+        (0..100).find(|at| !delay.lasts(&sync, is_meeting_peers, 9, Duration::from_secs(*at)))
     }
 
     // Without the delay, each restart would mine a few stale blocks on the old local tip.
@@ -183,6 +193,11 @@ mod tests {
         for sync in [ALONE, SYNCED] {
             assert_eq!(first_second(false, sync, false), Some(2));
             assert_eq!(first_second(false, sync, true), Some(60));
+            let delay = StartupDelay {
+                knows_peers: false,
+                mdns: true,
+            };
+            assert!(delay.lasts(&sync, true, 0, Duration::from_secs(86_400)));
         }
     }
 }

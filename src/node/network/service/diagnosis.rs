@@ -27,6 +27,7 @@ const LISTEN_DELAY: Duration = Duration::from_secs(2);
 /// How long a peer that has rejected us counts as running. This exceeds the delay of the next dial.
 const REJECTION_MEMORY: Duration = Duration::from_secs(15);
 
+const AWAITS_CHAIN: &str = "a manual or LAN peer rejects this new node; mining waits for that peer's chain, unless the command `mine 1` starts another";
 const SHARED_IDENTITY: &str = "two nodes connect to this one with the same peer ID and miss blocks: one data directory is a copy of the other; stop one of them, delete its node.key and restart it";
 
 /// A fault, in words for the operator.
@@ -134,6 +135,9 @@ impl Diagnoser {
             warnings.extend(causes.chain(shared).map(Warning::from));
             warnings.extend(self.clocks.warning(ctx));
         }
+        let awaits_chain =
+            is_rejected(ctx) && !ctx.is_restricted() && ctx.chain.reader().tip().height == 0;
+        warnings.extend(awaits_chain.then(|| AWAITS_CHAIN.into()));
         warnings.extend(future_tip_warning(ctx.chain.reader(), ctx.chain.now()));
         warnings.extend(self.port_mapping.warning(ctx, addresses, now));
         let logged = std::mem::take(&mut self.logged);
@@ -148,6 +152,11 @@ impl Diagnoser {
     }
 }
 
+fn is_rejected(ctx: &Context) -> bool {
+    ctx.rejected_at
+        .is_some_and(|at| ctx.now() < at + REJECTION_MEMORY)
+}
+
 fn is_meeting_peers(ctx: &Context, dialer: &Dialer) -> bool {
     let now = ctx.now();
     let has_free_slot = dialer
@@ -156,12 +165,9 @@ fn is_meeting_peers(ctx: &Context, dialer: &Dialer) -> bool {
     let is_in_handshake = |(id, peer): (&PeerId, &Peer)| {
         peer.status.is_none() && !peer.is_on_other_network && ctx.is_trusted(id)
     };
-    let is_rejected = ctx
-        .rejected_at
-        .is_some_and(|at| now < at + REJECTION_MEMORY);
     has_free_slot && dialer.has_untried(|id| ctx.peers.contains(id))
         || ctx.peers.iter().any(is_in_handshake)
-        || is_rejected && !ctx.is_restricted()
+        || is_rejected(ctx) && !ctx.is_restricted()
 }
 
 /// Returns what keeps the node from following the peers that have more work, and whether that

@@ -167,7 +167,8 @@ impl Target {
         }
         let urgent = self.source == Source::Manual
             || self.lost_until > now
-            || self.source == Source::Mdns && self.failures < MDNS_MAX_FAILURES;
+            || self.source == Source::Mdns
+                && (self.is_rejecting || self.failures < MDNS_MAX_FAILURES);
         let (first, limit) = match (urgent, self.is_rejecting) {
             (true, _) => FAST,
             (false, true) => (SLOW.0, UNWANTED_DELAY),
