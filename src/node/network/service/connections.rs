@@ -24,6 +24,10 @@ use crate::network::transport::short_reason;
 /// A peer that accidentally opened a second connection closes it within this time.
 const DUPLICATE_GRACE: Duration = Duration::from_secs(3);
 
+/// Two connections with different addresses of a peer are crossing dials if they open within this
+/// time. A later one shows that the peer has moved.
+const CROSSING_TIME: Duration = Duration::from_secs(1);
+
 /// Time after which a new connection has carried its initial subscriptions and status messages.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
 
@@ -89,9 +93,15 @@ impl ConnectionManager {
             ctx.swarm.behaviour_mut().gate.add_manual(&id);
         }
         let restart_age = ctx.config.link_times.restart_age;
-        let is_old = ctx.peers.get(&id).is_some_and(|peer| {
-            let first = peer.connections.first();
-            first.is_some_and(|first| now.saturating_sub(first.since) > restart_age)
+        let earlier = ctx.peers.get(&id).and_then(|peer| peer.connections.first());
+        let is_old = earlier.is_some_and(|first| {
+            let has_moved = ip_of(&first.address) != ip_of(&address);
+            now.saturating_sub(first.since)
+                > if has_moved {
+                    CROSSING_TIME
+                } else {
+                    restart_age
+                }
         });
         let first = ctx.peers.connect(
             id,

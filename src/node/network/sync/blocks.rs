@@ -14,6 +14,9 @@ use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_BLOCKS};
 
 /// Maximum block requests in flight per peer: one being served and one in transit.
 const MAX_REQUESTS_PER_PEER: usize = 2;
+/// Interval at which another of several equal peers is preferred. An idle TCP connection
+/// underestimates the delay of a full link, so changing more often causes needless retransmissions.
+const TURN: Duration = Duration::from_secs(30);
 /// Throughput that is expected of a peer whose progress does not count, in bytes per ms (4 Mbit/s).
 const MIN_THROUGHPUT: usize = 500;
 /// A response faster than this doubles the peer's request size.
@@ -80,16 +83,20 @@ impl Sync {
         }
         let sources = self.sources(now);
         self.downloads.allow_retries(now, &sources);
-        let free = sources.iter().filter(|source| source.is_free);
+        let turns = (now.as_secs() / TURN.as_secs()) as usize..;
+        let free = sources
+            .iter()
+            .zip(turns)
+            .filter(|(source, _)| source.is_free);
         let mut usable: Vec<_> = free
-            .filter_map(|source| {
+            .filter_map(|(source, turn)| {
                 let peer = self.peers.get(&source.key)?;
                 let elsewhere = peer.best().best_hash != self.snapshot.goal;
                 Some((
                     peer.block_requests,
                     peer.stalls,
                     elsewhere,
-                    peer.delivered_at,
+                    turn % sources.len(),
                     source.key,
                 ))
             })

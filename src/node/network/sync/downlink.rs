@@ -17,6 +17,10 @@ const RATE_TIME: Duration = Duration::from_secs(2);
 const PEAK_TIME: Duration = Duration::from_secs(60);
 /// The time for which one byte of a response keeps the link busy (32 kbit/s).
 const BUSY_BYTE: Duration = Duration::from_micros(250);
+/// The bytes that may pass while TCP repairs a loss, which is twice a router's usual queue, and the
+/// most seconds that are allowed for them.
+const RECOVERY_BYTES: f64 = 256_000.0;
+const MAX_RECOVERY_SECONDS: f64 = 10.0;
 
 /// The responses of trusted peers to sync, since the last sample.
 #[derive(Debug, Clone, Copy, Default)]
@@ -48,8 +52,10 @@ impl Downlink {
         self.peak = self.rate.max(self.peak * decay(PEAK_TIME));
         let earned =
             BUSY_BYTE.saturating_mul(u32::try_from(arrivals.new_bytes).unwrap_or(u32::MAX));
+        let recovery = (RECOVERY_BYTES / self.peak).min(MAX_RECOVERY_SECONDS);
         // Bytes appear a frame at a time, so the pauses grow with the number of responses.
-        let longest_pause = 2 * STALL_TIMEOUT * arrivals.responses;
+        let longest_pause =
+            2 * STALL_TIMEOUT * arrivals.responses + Duration::from_secs_f64(recovery);
         self.busy_until = (self.busy_until.max(now) + earned).min(now + longest_pause);
     }
 

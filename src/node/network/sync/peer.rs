@@ -142,7 +142,7 @@ pub(super) struct Peer {
     /// How many times in a row the peer was found to be withholding blocks.
     withheld: u32,
     /// When the peer last delivered a block.
-    pub(super) delivered_at: Option<Duration>,
+    delivered_at: Option<Duration>,
     /// Target size of a block request, in bytes.
     pub(super) request_bytes: usize,
     /// Block requests in flight.

@@ -106,7 +106,7 @@ fn run_shared(sim: &mut Simulation, responses: u32, until: u64) {
     while sim.now < until {
         let arrivals = Arrivals {
             responses,
-            new_bytes: 800,
+            new_bytes: if responses > 0 { 800 } else { 0 },
         };
         sim.sync.on_traffic(ms(sim.now), sim.now * 8, arrivals);
         sim.run(sim.now + 100);
@@ -125,7 +125,7 @@ fn busy_link_gets_two_requests_and_silent_peers_are_replaced_once_it_is_idle() {
     for number in 3..=8 {
         sim.connect(number, chain.clone(), Behavior::Honest);
     }
-    run_shared(&mut sim, 2, 20_000);
+    run_shared(&mut sim, 2, 10_000);
     assert_eq!((sim.in_flight.len(), sim.tip().0), (2, 0));
     run_shared(&mut sim, 0, 24_000);
     assert_eq!(sim.tip().0, 40);
