@@ -3,6 +3,8 @@
 //! A hint yields the points Q and R. A signature is then valid if u₁·G + u₂·Q − R is infinity, and
 //! one random linear combination tests this for all signatures at once.
 
+use std::collections::HashMap;
+
 use k256::Scalar;
 
 use super::claim::Claim;
@@ -89,11 +91,17 @@ pub(super) fn combination_is_infinity(
     assert_eq!(equations.len(), randomisers.len());
     let mut terms = Terms::with_capacity(3 * equations.len() + 2);
     let mut generator_factor = Scalar::ZERO;
+    // A key that signs several times, as a miner's does, needs only one term.
+    let mut keys = HashMap::with_capacity(equations.len());
     for (Equation { claim, key, nonce }, randomiser) in equations.iter().zip(randomisers) {
         let factor = Scalar::from(*randomiser);
         generator_factor += factor * claim.u1;
-        terms.push_split(*key, &(factor * claim.u2))?;
+        let merged = keys.entry((key.x.to_bytes(), key.y.is_odd()));
+        merged.or_insert((key, Scalar::ZERO)).1 += factor * claim.u2;
         terms.push(nonce.negate_if(true), *randomiser);
+    }
+    for (key, factor) in keys.into_values() {
+        terms.push_split(*key, &factor)?;
     }
     terms.push_split(Affine::GENERATOR, &generator_factor)?;
     Some(linear_combination(&terms.points, &terms.scalars).is_infinity())

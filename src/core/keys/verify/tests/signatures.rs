@@ -183,6 +183,31 @@ fn errors_that_cancel_under_equal_randomisers_are_rejected() {
     assert_eq!(verify_many(&mut checks).invalid, [0, 1]);
 }
 
+#[test]
+fn repeated_keys_agree_with_k256() {
+    // The first two keys share their x coordinate.
+    let secrets = [arbitrary(0), -arbitrary(0), arbitrary(1)];
+    let sign = |i: usize| signed_with(secrets[i % 3], arbitrary(2 * i + 2), arbitrary(2 * i + 3));
+    let valid: Vec<_> = (0..12).map(sign).collect();
+    assert!(valid.iter().all(k256_accepts));
+    assert_fast_paths_accept(&valid);
+    for (one, other) in (0..6).flat_map(|one| (6..9).map(move |other| (one, other))) {
+        // Errors that would cancel if a key's signatures shared a randomiser.
+        let mut cancelling = valid.clone();
+        shift(&mut cancelling[one], Scalar::ONE);
+        shift(&mut cancelling[other], -Scalar::ONE);
+        // A signature under another key of the batch, with a hint that decodes.
+        let mut moved = valid.clone();
+        moved[one].key = valid[other].key;
+        moved[one].hint = hint_for(nonce_point(&valid[one]), key_point(&valid[other]));
+        for mut checks in [cancelling, moved] {
+            let invalid: Vec<_> = (0..12).filter(|at| !k256_accepts(&checks[*at])).collect();
+            assert_eq!(batch_accepts(&checks), invalid.is_empty());
+            assert_eq!(verify_many(&mut checks).invalid, invalid);
+        }
+    }
+}
+
 /// The bound of 2^-128 needs every bit of every randomiser to be unpredictable.
 #[test]
 fn randomisers_have_128_random_bits_and_are_never_reused() {
