@@ -1,4 +1,4 @@
-//! The first start on a data directory of version 0.2.0, which upgrades the database to schema 4
+//! The first start on a data directory of version 0.2.0, which upgrades the database
 //! and builds the wallet index, is killed or meets a full disk.
 
 use std::fs;
@@ -53,7 +53,7 @@ fn old_datadir() -> (DataDir, Vec<Value>) {
     let (options, path) = (Options::default(), datadir.database());
     let db = DB::open_cf(&options, &path, DB::list_cf(&options, &path).unwrap()).unwrap();
     let meta = db.cf_handle("meta").unwrap();
-    // The lists, and the key `archived`.
+    // The lists, and the keys that start with `archived`.
     db.delete_range_cf(meta, "A", "b").unwrap();
     db.put_cf(meta, "schema", 3_u32.to_be_bytes()).unwrap();
     (datadir, expected)

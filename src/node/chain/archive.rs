@@ -1,4 +1,4 @@
-//! Archiving: the old blocks of the active chain leave the block index's memory, and are read from
+//! Archiving: old headers leave the block index's memory, and are read from
 //! the database on demand (decision 31 in `docs/dev/decisions`).
 
 use std::collections::VecDeque;
@@ -11,7 +11,7 @@ use quarry_core::primitives::BlockHash;
 use quarry_core::util::progress::ProgressLog;
 
 use crate::IS_FOR_TESTS;
-use crate::storage::{BlockSummary, Durability, HeaderRecord, ListedHeader, StorageError, Store};
+use crate::storage::{BlockSummary, Durability, ListedHeader, StorageError, Store};
 
 /// Blocks below the tip that are not archived. With fewer, ordinary queries would read the disk;
 /// each costs about 400 bytes of memory, and a read at startup.
@@ -23,6 +23,7 @@ const MAX_BATCH: u32 = 16 * MIN_BATCH;
 /// Reads archived blocks for the block index, whose queries cannot fail. A block that cannot be
 /// read counts as unknown, and the database then refuses every write. No wrong verdict is therefore
 /// stored, and the node stops at its next block.
+#[derive(Clone)]
 pub(super) struct Archive(pub Arc<Store>);
 
 impl Archive {
@@ -30,24 +31,7 @@ impl Archive {
         self.checked(active_hash(&self.0, height))
     }
 
-    /// Reads a block, unless it is unknown or has a height of at least `below`.
-    pub fn block(&self, hash: &BlockHash, below: u32) -> Option<(HeaderRecord, BlockSummary)> {
-        let record = self.checked(self.0.header(hash))?;
-        let record = record.filter(|record| record.height < below)?;
-        Some((record, self.checked(self.0.summary(record.height))?))
-    }
-
-    /// Like [`Self::block`], for a block whose absence shows corruption.
-    pub fn known_block(&self, hash: &BlockHash) -> Option<(HeaderRecord, BlockSummary)> {
-        let missing = || StorageError::Damaged {
-            column: "headers",
-            key: hash.to_string(),
-            reason: "the header is missing".to_owned(),
-        };
-        self.checked(self.block(hash, u32::MAX).ok_or_else(missing))
-    }
-
-    fn checked<T>(&self, result: Result<T, StorageError>) -> Option<T> {
+    pub fn checked<T>(&self, result: Result<T, StorageError>) -> Option<T> {
         result.map_err(|error| self.0.refuse_writes(&error)).ok()
     }
 }

@@ -19,16 +19,16 @@ const KEPT_COINS: usize = SHARD_COINS * 7 / 8;
 struct PackedCoin {
     value: Amount,
     pubkey_hash: PubkeyHash,
-    /// Twice the height, plus 1 for a coinbase.
-    code: u32,
+    height: u32,
 }
 
 impl PackedCoin {
+    /// Rewards are not cached. They would fill the cache on a chain that rarely spends one.
     fn new(coin: &Coin) -> Option<Self> {
-        Some(Self {
+        (!coin.is_coinbase).then_some(Self {
             value: coin.value,
             pubkey_hash: coin.pubkey_hash,
-            code: coin.height.checked_mul(2)? + u32::from(coin.is_coinbase),
+            height: coin.height,
         })
     }
 
@@ -36,8 +36,8 @@ impl PackedCoin {
         Coin {
             value: self.value,
             pubkey_hash: self.pubkey_hash,
-            height: self.code / 2,
-            is_coinbase: self.code % 2 == 1,
+            height: self.height,
+            is_coinbase: false,
         }
     }
 }
@@ -99,7 +99,7 @@ impl CoinCache {
 fn make_room(shard: &mut CoinMap<PackedCoin>) {
     let mut coins = Vec::from_iter(shard.drain());
     if coins.len() > KEPT_COINS {
-        coins.select_nth_unstable_by_key(KEPT_COINS, |(_, coin)| Reverse(coin.code));
+        coins.select_nth_unstable_by_key(KEPT_COINS, |(_, coin)| Reverse(coin.height));
         coins.truncate(KEPT_COINS);
     }
     shard.reserve(SHARD_COINS);
@@ -161,16 +161,17 @@ mod tests {
     }
 
     #[test]
-    fn eviction_keeps_the_newest_coins() {
+    fn eviction_keeps_the_newest_coins_except_rewards() {
         let mut cache = CoinCache::default();
         for number in 0..200 {
             let mut diff = UtxoDiff::default();
             diff.create(outpoint(number), coin(number.into()));
             cache.apply(&diff);
         }
-        assert_eq!(cache.get(&outpoint(0)), None);
+        assert_eq!(cache.get(&outpoint(1)), None);
         for number in (0..200).rev().take(KEPT_COINS) {
-            assert_eq!(cache.get(&outpoint(number)), Some(coin(number.into())));
+            let expected = Some(coin(number.into())).filter(|coin| !coin.is_coinbase);
+            assert_eq!(cache.get(&outpoint(number)), expected);
         }
         assert_eq!(size_of::<(OutPoint, PackedCoin)>(), 68);
     }

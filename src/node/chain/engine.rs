@@ -145,6 +145,8 @@ impl Engine {
                 )));
             }
             engine.activate(None, now)?;
+            // Side branches that were loaded for a change need not wait for the next batch.
+            engine.shared.block_index_mut().evict(engine.archived)?;
         }
         Ok(engine)
     }
@@ -157,7 +159,7 @@ impl Engine {
     pub(super) fn archive_old_blocks(&mut self) -> Result<(), StorageError> {
         let archived = archive::extend(&self.shared.store, self.archived, self.stats.height)?;
         if std::mem::replace(&mut self.archived, archived) < archived {
-            self.shared.block_index_mut().evict(archived);
+            self.shared.block_index_mut().evict(archived)?;
         }
         Ok(())
     }
@@ -204,7 +206,7 @@ impl Engine {
             let hash = header.hash();
             let validated = {
                 let block_index = shared.block_index();
-                if block_index.get(&hash).is_some() {
+                if block_index.get_header(&hash, header).is_some() {
                     check_known_header(&block_index, &hash).map(|()| None)
                 } else {
                     shared

@@ -128,7 +128,8 @@ impl Segment {
     /// Sends each submitter the result of the segment's commit, and returns that result.
     fn respond(self, written: Result<(), StorageError>) -> Result<(), SubmitError> {
         let written = written.map_err(SubmitError::from);
-        for staged in self.blocks {
+        // A submitter waits for its first block first, so in this order it wakes only once.
+        for staged in self.blocks.into_iter().rev() {
             let height = staged.record.height;
             let result = written.clone().map(|()| BlockAccepted::NewTip { height });
             // The submitter may have dropped its receiver.
@@ -259,7 +260,7 @@ impl<'s> IbdPipeline<'s> {
         {
             return None;
         }
-        let (record, is_new) = match block_index.get(&hash) {
+        let (record, is_new) = match block_index.get_header(&hash, header) {
             Some(known) if block_index.awaits_body(&hash) => (known, false),
             Some(_) => return None,
             None => {
@@ -374,15 +375,10 @@ fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result
         block_index.set_active(engine.stats.height, &hashes);
     }
     engine.stats = stats;
-    for staged in blocks {
+    shared.events.publish_connected(blocks.iter().map(|staged| {
         let seen = staged.block.seen(staged.record.height);
-        shared.events.publish_block_seen(seen);
-        engine.publish(ChainEvent::Connected {
-            hash: staged.checked.hash(),
-            height: staged.record.height,
-            block: Arc::clone(staged.checked.block()),
-        });
-    }
+        (seen, Arc::clone(staged.checked.block()))
+    }));
     engine.publish(ChainEvent::TipChanged {
         hash: stats.tip,
         height: stats.height,

@@ -1,26 +1,31 @@
 //! [`ChainReader`]: concurrent read access to the block index and the database.
 //!
-//! Block index queries are fast: an old header costs two point lookups in the database, and an
+//! Block index queries are fast: an old header costs a few point lookups in the database, and an
 //! unknown hash a check of its Bloom filters. Methods that return a [`StorageError`] can read much
 //! more, so async callers must use `spawn_blocking`.
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use itertools::Itertools;
 use quarry_core::consensus::{ChainSpec, HeaderChain, ParentContext};
 use quarry_core::primitives::{
-    Block, BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, OutPoint, PubkeyHash, Transaction,
-    Txid, Work,
+    Block, BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, Decode, HEADER_LEN, OutPoint,
+    PubkeyHash, Transaction, Txid, Work,
 };
 
 use super::block_index::ChainTip;
 use super::error::SubmitError;
 use super::state::SharedState;
-use crate::storage::{BodyState, HistoryEntry, StorageError, Store};
+use crate::storage::{BodyState, HistoryEntry, StorageError, Store, StoredBlock};
 
 /// Number of consecutive hashes at the start of a block locator, before the step size doubles.
 const LOCATOR_DENSE: u32 = 10;
+/// Bytes of old blocks that are read for the headers of one response. Reading small blocks in order
+/// is faster than looking up their headers, but reading large ones is slower.
+const HEADER_SCAN_BYTES: usize = if cfg!(test) { 1 << 10 } else { 2 << 20 };
 
 /// The tip of the active chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -140,19 +145,19 @@ impl ChainReader {
 
     /// Looks up a header in the block index.
     pub fn header_info(&self, hash: &BlockHash) -> Option<HeaderInfo> {
-        let block_index = self.shared.block_index();
-        let (record, median_time_past, in_active_chain) = block_index.describe(hash)?;
-        Some(HeaderInfo {
-            hash: *hash,
-            header: record.header,
-            height: record.height,
-            chainwork: record.chainwork,
-            state: record.state,
-            is_invalid: block_index.is_invalid(hash),
-            in_active_chain,
-            median_time_past,
-            tx_count: record.tx_count,
-        })
+        self.shared.block_index().describe(hash)
+    }
+
+    /// Iterates over the heights and hashes of the headers outside the active chain, lowest first.
+    pub(crate) fn side_headers(
+        &self,
+        heights: Range<u32>,
+    ) -> Result<impl Iterator<Item = Result<(u32, BlockHash), StorageError>>, StorageError> {
+        let base = self.shared.block_index().base();
+        let listed = self.store().side_and_recent_headers(heights)?;
+        Ok(listed.filter_ok(move |(height, hash)| {
+            *height < base || self.hash_at(*height) != Some(*hash)
+        }))
     }
 
     /// Returns a [`HeaderChain`] ending at a known header, for validating its successors without
@@ -254,17 +259,50 @@ impl ChainReader {
         let start = shared
             .and_then(|hash| block_index.get(hash))
             .map_or(1, |record| record.height + 1);
-        let mut headers = Vec::new();
+        let (mut headers, mut bytes) = (Vec::new(), 0);
+        let mut scanned = self
+            .old_blocks(start..block_index.base())
+            .map_while(|block| {
+                bytes += block.body.len();
+                let header = BlockHeader::from_bytes(block.body.get(..HEADER_LEN)?).ok()?;
+                (bytes <= HEADER_SCAN_BYTES).then_some((block.hash, header))
+            })
+            .fuse();
         for height in (start..).take(max) {
-            let Some(hash) = block_index.active_at(height) else {
+            let look_up = || {
+                let hash = block_index.active_at(height)?;
+                Some((hash, block_index.get(&hash)?.header))
+            };
+            let Some((hash, header)) = scanned.next().or_else(look_up) else {
                 break;
             };
-            headers.extend(block_index.get(&hash).map(|record| record.header));
+            headers.push(header);
             if hash == *stop {
                 break;
             }
         }
         headers
+    }
+
+    /// Iterates over the archived blocks of the active chain, from the height of `first`. They are
+    /// all valid. It ends at a block that cannot be read, whose lookup then reports the cause.
+    pub(crate) fn old_blocks_from(&self, first: &BlockHash) -> impl Iterator<Item = StoredBlock> {
+        let block_index = self.shared.block_index();
+        let start = block_index.get(first).map_or(u32::MAX, |it| it.height);
+        self.old_blocks(start..block_index.base())
+    }
+
+    fn old_blocks(&self, heights: Range<u32>) -> impl Iterator<Item = StoredBlock> {
+        let blocks = (!heights.is_empty()).then(|| self.store().active_blocks(heights));
+        blocks.into_iter().flatten().map_while(Result::ok)
+    }
+
+    /// Iterates over the serialized blocks of the active chain, from the genesis block.
+    #[doc(hidden)]
+    pub fn each_raw_block(&self) -> impl Iterator<Item = Result<Vec<u8>, StorageError>> {
+        self.store()
+            .active_blocks(0..u32::MAX)
+            .map_ok(|block| block.body)
     }
 
     /// Up to `max` blocks with missing bodies on the chain that ends at `hash`, lowest first.

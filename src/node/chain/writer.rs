@@ -126,22 +126,26 @@ pub(super) fn to_chain_error(error: StorageError, path: &Path, spec: &ChainSpec)
 
 fn run(
     mut engine: Engine,
-    mut queue: mpsc::Receiver<Command>,
+    receiver: mpsc::Receiver<Command>,
     clock: &Clock,
     failed: &watch::Sender<Option<String>>,
 ) -> Result<(), WriterFailure> {
     lower_priority(BACKGROUND_NICENESS);
     let shared = Arc::clone(engine.shared());
     let mut ibd = IbdPipeline::new(&shared);
+    let mut queue = Queue {
+        receiver,
+        taken: Vec::new(),
+        waker: Waker::from(Arc::new(Unpark(thread::current()))),
+    };
     let mut more_follow = false;
     loop {
         let idle = ibd.is_empty();
-        let next = match (idle, more_follow) {
-            (true, _) if engine.has_unsynced() => recv_timeout(&mut queue, SYNC_AFTER),
-            (true, _) => Next::from(queue.blocking_recv()),
-            (false, true) => recv_timeout(&mut queue, BATCH_TIMEOUT),
-            (false, false) => recv_timeout(&mut queue, Duration::ZERO),
-        };
+        let next = queue.next(match (idle, more_follow) {
+            (true, _) => engine.has_unsynced().then_some(SYNC_AFTER),
+            (false, true) => Some(BATCH_TIMEOUT),
+            (false, false) => Some(Duration::ZERO),
+        });
         let now = clock();
         // Commit staged blocks before any command that is not staged, so that it sees the current
         // chain.
@@ -227,12 +231,6 @@ enum Next {
     Closed,
 }
 
-impl From<Option<Command>> for Next {
-    fn from(received: Option<Command>) -> Self {
-        received.map_or(Self::Closed, Self::Command)
-    }
-}
-
 /// A waker that unparks a thread.
 struct Unpark(Thread);
 
@@ -242,17 +240,36 @@ impl Wake for Unpark {
     }
 }
 
-/// Receives a command with a timeout, which tokio's channel does not offer outside a runtime.
-fn recv_timeout(queue: &mut mpsc::Receiver<Command>, timeout: Duration) -> Next {
-    let start = Instant::now();
-    let waker = Waker::from(Arc::new(Unpark(thread::current())));
-    loop {
-        if let Poll::Ready(received) = queue.poll_recv(&mut Context::from_waker(&waker)) {
-            return Next::from(received);
-        }
-        match timeout.checked_sub(start.elapsed()) {
-            Some(left) => thread::park_timeout(left),
-            None => return Next::Timeout,
+/// The receiving end of the command queue, with a timeout, which tokio's channel does not offer
+/// outside a runtime.
+struct Queue {
+    receiver: mpsc::Receiver<Command>,
+    /// Received commands, newest first. Receiving one at a time would wake a waiting sender for each.
+    taken: Vec<Command>,
+    waker: Waker,
+}
+
+impl Queue {
+    fn next(&mut self, timeout: Option<Duration>) -> Next {
+        let deadline = timeout.map(|timeout| Instant::now() + timeout);
+        loop {
+            if let Some(command) = self.taken.pop() {
+                return Next::Command(command);
+            }
+            let mut context = Context::from_waker(&self.waker);
+            match self
+                .receiver
+                .poll_recv_many(&mut context, &mut self.taken, QUEUE_CAPACITY)
+            {
+                Poll::Ready(0) => return Next::Closed,
+                Poll::Ready(_) => self.taken.reverse(),
+                Poll::Pending => match deadline.map(|at| at.checked_duration_since(Instant::now()))
+                {
+                    Some(Some(left)) => thread::park_timeout(left),
+                    Some(None) => return Next::Timeout,
+                    None => thread::park(),
+                },
+            }
         }
     }
 }

@@ -234,7 +234,7 @@ impl EventLog {
     /// Appends an event and wakes the subscribers.
     pub fn publish(&self, event: Event) {
         let is_new_tip = matches!(event, Event::Chain(ChainEvent::TipChanged { .. }));
-        self.append(event.into());
+        self.append([event.into()]);
         if is_new_tip {
             self.tip_changes.send_replace(());
         }
@@ -248,13 +248,26 @@ impl EventLog {
 
     /// Announces a stored block and wakes the subscribers.
     pub(crate) fn publish_block_seen(&self, seen: BlockSeen) {
-        self.append(Entry::BlockSeen(Arc::new(seen)));
+        self.append([Entry::BlockSeen(Arc::new(seen))]);
     }
 
-    fn append(&self, entry: Entry) {
+    /// Announces that each block was stored and connected, and wakes the subscribers once.
+    pub(crate) fn publish_connected(&self, blocks: impl Iterator<Item = (BlockSeen, Arc<Block>)>) {
+        self.append(blocks.flat_map(|(seen, block)| {
+            let BlockSeen { hash, height, .. } = seen;
+            let connected = Event::Chain(ChainEvent::Connected {
+                hash,
+                height,
+                block,
+            });
+            [Entry::BlockSeen(Arc::new(seen)), connected.into()]
+        }));
+    }
+
+    fn append(&self, entries: impl IntoIterator<Item = Entry>) {
         let next = {
             let mut ring = self.ring();
-            ring.push(entry);
+            entries.into_iter().for_each(|entry| ring.push(entry));
             ring.next
         };
         self.next.send_replace(next);

@@ -12,8 +12,8 @@ use super::checksum;
 use super::codec;
 use super::keys::{self, ADDRESS_HISTORY_LEN, column, meta};
 use super::records::{
-    BlockSummary, HeaderRecord, StoredHeader, TransactionRecord, encode_coin, encode_stats,
-    encode_undo,
+    ArchivedSides, BlockSummary, HeaderRecord, SideSummary, StoredHeader, TransactionRecord,
+    encode_coin, encode_stats, encode_undo,
 };
 use super::store::Store;
 
@@ -156,6 +156,20 @@ impl<'s> Batch<'s> {
         } else {
             self.delete(column::META, &key);
         }
+    }
+
+    pub(crate) fn put_side_summary(
+        &mut self,
+        hash: &BlockHash,
+        height: u32,
+        summary: &SideSummary,
+    ) {
+        let key = keys::listed(meta::SIDE, height, hash);
+        self.put(column::META, &key, &codec::encode(summary));
+    }
+
+    pub(crate) fn put_archived_sides(&mut self, sides: ArchivedSides) {
+        self.put(column::META, meta::ARCHIVED_SIDES, &codec::encode(&sides));
     }
 
     pub(crate) fn put_summary(&mut self, height: u32, summary: &BlockSummary) {

@@ -35,6 +35,7 @@ pub(super) mod meta {
     pub const SPEC: &[u8] = b"spec";
     pub const COIN_STATS: &[u8] = b"coin-stats";
     pub const ARCHIVED: &[u8] = b"archived";
+    pub const ARCHIVED_SIDES: &[u8] = b"archived-sides";
 
     /// The first byte of the keys of each list. No name starts with one of them.
     pub const BY_HEIGHT: u8 = b'H';

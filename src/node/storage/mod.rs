@@ -14,9 +14,9 @@
 //!
 //! | Column family | Key | Value |
 //! |---|---|---|
-//! | `meta` | name | schema version, chain ID, chain spec, UTXO set statistics, number of archived blocks |
+//! | `meta` | name | schema version, chain ID, chain spec, UTXO set statistics, number of archived blocks, extent of the archived side branches |
 //! | `meta` | `H`, height (u32), block hash | timestamp and transaction count, for every header |
-//! | `meta` | `B`, height (u32), block hash | nothing; a side branch's header at an archived height |
+//! | `meta` | `B`, height (u32), block hash | a side branch's header at an archived height: nothing, or its summary once it is archived too |
 //! | `meta` | `A`, height (u32) | an archived block's median time past and cumulative transaction count |
 //! | `headers` | block hash | [`HeaderRecord`] |
 //! | `bodies` | height (u32), block hash | serialized block |
@@ -55,8 +55,8 @@ pub(crate) use index::{
 pub(crate) use location::{network_path, path_by_id};
 #[cfg(test)]
 pub(crate) use options::clear_block_cache;
-pub(crate) use records::{BlockSummary, ListedHeader};
+pub(crate) use records::{ArchivedSides, BlockSummary, BranchState, ListedHeader, SideSummary};
 pub use records::{BodyState, HeaderRecord, TransactionRecord};
 pub use store::{Difference, Durability, HistoryEntry, Identity, SCHEMA_VERSION, Scan, Store};
-pub(crate) use store::{UPGRADABLE_SCHEMA, destroy};
+pub(crate) use store::{StoredBlock, UPGRADABLE_SCHEMA, destroy};
 pub(crate) use table::{AnyTable, Order, Table, TableDb};

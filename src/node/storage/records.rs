@@ -66,6 +66,34 @@ pub(crate) struct BlockSummary {
     pub transactions: u64,
 }
 
+/// The state of a side branch, from its fork point up to one of its headers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BranchState {
+    /// The number of blocks that the header's chain shares with the active chain.
+    pub shared_len: u32,
+    pub is_invalid: bool,
+    /// Whether all bodies are stored.
+    pub is_linked: bool,
+    /// Whether all blocks have been connected at some time.
+    pub was_connected: bool,
+}
+
+/// What the block index derives for a header of a side branch. It is stored for archived headers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SideSummary {
+    pub block: BlockSummary,
+    pub branch: BranchState,
+    /// Whether the header has no child.
+    pub is_tip: bool,
+}
+
+/// The archived headers of side branches: all `count` of them whose height is less than `below`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ArchivedSides {
+    pub below: u32,
+    pub count: usize,
+}
+
 /// An entry of the list of headers by height. It has all that a [`BlockSummary`] is made from.
 pub(crate) struct ListedHeader {
     pub hash: BlockHash,

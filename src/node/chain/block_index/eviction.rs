@@ -1,4 +1,4 @@
-//! Moves archived blocks out of memory, and back when a fork needs them.
+//! Moves the archived blocks of the active chain out of memory, and back when a fork needs them.
 
 use std::borrow::Cow;
 
@@ -6,14 +6,15 @@ use quarry_core::primitives::BlockHash;
 
 use super::{BlockIndex, Entry};
 use crate::chain::archive::Archive;
-use crate::storage::{BlockSummary, HeaderRecord};
+use crate::storage::{BlockSummary, BranchState, HeaderRecord, StorageError};
 
 impl Entry {
-    fn archived((record, summary): (HeaderRecord, BlockSummary), child: Option<BlockHash>) -> Self {
+    fn archived(record: HeaderRecord, summary: BlockSummary, branch: Option<BranchState>) -> Self {
         Self {
             record,
-            children: child.into_iter().collect(),
-            invalid_ancestor: false,
+            branch,
+            children: Box::default(),
+            invalid_ancestor: branch.is_some_and(|branch| branch.is_invalid),
             arrival: 0,
             median_time: summary.median_time,
             transactions: summary.transactions,
@@ -31,14 +32,15 @@ impl BlockIndex {
         records: Vec<(BlockHash, HeaderRecord)>,
     ) -> Result<Self, BlockHash> {
         let mut index = Self::new(genesis, Vec::new());
+        index.sides = archive.checked(archive.0.archived_sides()).ok_or(genesis)?;
+        index.archive = Some(archive.clone());
         if let Some(height) = archived.checked_sub(1) {
             let hash = archive.hash_at(height).unwrap_or_default();
-            let root = archive.known_block(&hash).ok_or(hash)?;
+            let root = index.known_entry(&hash).ok_or(hash)?.into_owned();
             (index.active, index.best_headers) = (vec![hash], vec![hash]);
-            (index.base, index.len) = (height, height as usize);
-            index.add_entry(hash, Entry::archived(root, None));
+            (index.base, index.len) = (height, archived as usize + index.sides.count);
+            index.add_entry(hash, root);
         }
-        index.archive = Some(archive);
         for (hash, record) in records {
             let fits = index.get(&record.header.prev_block).is_some_and(|parent| {
                 parent.height + 1 == record.height && parent.chainwork < record.chainwork
@@ -57,41 +59,60 @@ impl BlockIndex {
             return Some(Cow::Borrowed(entry));
         }
         let archive = self.archive.as_ref().filter(|_| self.base > 0)?;
-        let block = archive.block(hash, self.base)?;
-        Some(Cow::Owned(Entry::archived(block, None)))
+        let record = archive.checked(archive.0.header(hash))?;
+        self.archived_entry(hash, record.filter(|record| record.height < self.base)?)
+    }
+
+    fn archived_entry(&self, hash: &BlockHash, record: HeaderRecord) -> Option<Cow<'_, Entry>> {
+        let (archive, height) = (self.archive.as_ref()?, record.height);
+        let may_be_side = self.sides.count > 0 && height < self.sides.below;
+        Some(Cow::Owned(
+            if may_be_side && archive.hash_at(height)? != *hash {
+                let side = archive.checked(archive.0.side_summary(hash, height))?;
+                Entry::archived(record, side.block, Some(side.branch))
+            } else {
+                Entry::archived(record, archive.checked(archive.0.summary(height))?, None)
+            },
+        ))
     }
 
     /// Like [`Self::entry`], for a block that is known to exist.
     pub(super) fn known_entry(&self, hash: &BlockHash) -> Option<Cow<'_, Entry>> {
         self.entry(hash).or_else(|| {
-            let block = self.archive.as_ref()?.known_block(hash)?;
-            Some(Cow::Owned(Entry::archived(block, None)))
+            let archive = self.archive.as_ref()?;
+            self.archived_entry(hash, archive.checked(archive.0.known_header(hash))?)
         })
     }
 
     /// Brings a block into memory if it is only in the archive.
     pub(super) fn load_entry(&mut self, hash: &BlockHash) {
         if let Some(Cow::Owned(mut entry)) = self.entry(hash) {
-            let child = self.active_at(entry.record.height + 1);
-            entry.children = child.into_iter().collect();
+            if entry.branch.is_none() {
+                entry.children = self
+                    .active_at(entry.record.height + 1)
+                    .into_iter()
+                    .collect();
+            }
             self.entries.insert(*hash, Box::new(entry));
         }
     }
 
-    /// Brings the active chain into memory from the point where the chain of `hash` leaves it.
+    /// Brings all headers into memory from the point where the chain of `hash` leaves the active one.
     /// Returns `false` if the archive cannot be read.
     pub fn load_fork(&mut self, hash: &BlockHash) -> bool {
         let (shared, _) = self.path_to(&self.active, hash);
         let (mut lowest, mut loaded) = (self.active[0], Vec::new());
         let fork_height = shared.saturating_sub(1).min(self.base);
+        if !self.load_sides(fork_height) {
+            return false;
+        }
         for _ in fork_height..self.base {
             let parent = self.entries[&lowest].record.header.prev_block;
             if !self.entries.contains_key(&parent) {
-                let archive = self.archive.as_ref();
-                let Some(block) = archive.and_then(|it| it.known_block(&parent)) else {
+                let Some(mut entry) = self.known_entry(&parent).map(Cow::into_owned) else {
                     return false;
                 };
-                let entry = Entry::archived(block, Some(lowest));
+                entry.add_child(lowest);
                 self.entries.insert(parent, Box::new(entry));
             }
             loaded.push(parent);
@@ -104,15 +125,13 @@ impl BlockIndex {
         true
     }
 
-    /// Drops from memory what it can of the lowest `archived` blocks of the active chain.
-    pub fn evict(&mut self, archived: u32) {
+    /// Drops from memory what it can of the lowest `archived` blocks of the active chain, and of the
+    /// side branches beside them. No tip change may be in progress.
+    pub(in crate::chain) fn evict(&mut self, archived: u32) -> Result<(), StorageError> {
         let both = self.active.iter().zip(&self.best_headers);
         let both = both.take(archived.saturating_sub(self.base) as usize);
         // The highest of them stays, as the start of both chains.
         let count = both.take_while(|(one, other)| one == other).skip(1).count();
-        if count == 0 {
-            return;
-        }
         for hash in self.active.drain(..count) {
             if self.entries[&hash].children.len() == 1 {
                 self.entries.remove(&hash);
@@ -120,12 +139,14 @@ impl BlockIndex {
         }
         self.best_headers.drain(..count);
         self.base += u32::try_from(count).expect("heights are 32-bit");
+        self.archive_sides()?;
         // Return the memory of a download or a deep reorg.
         if self.entries.capacity() > 4 * self.entries.len() {
             self.entries.shrink_to_fit();
             self.active.shrink_to_fit();
             self.best_headers.shrink_to_fit();
         }
+        Ok(())
     }
 
     /// The number of headers in memory.

@@ -1,5 +1,5 @@
 //! Setting and clearing invalid flags (`BLOCK_FAILED_VALID`). The cost depends on the number of
-//! blocks above the affected block, not on the size of the index.
+//! blocks above the affected block and on side branches, not on the length of the chain.
 
 use std::collections::HashSet;
 
@@ -12,8 +12,10 @@ use crate::storage::BodyState;
 impl BlockIndex {
     /// Marks a block invalid and its descendants as having an invalid ancestor.
     pub fn mark_invalid(&mut self, hash: &BlockHash) {
-        if let Some((record, _, true)) = self.describe(hash)
-            && !self.load_fork(&record.header.prev_block)
+        self.load_side(hash);
+        // If the tip loses work, a branch at any height may win.
+        if let Some(info) = self.describe(hash).filter(|info| info.in_active_chain)
+            && !(self.load_sides(0) && self.load_fork(&info.header.prev_block))
         {
             return;
         }
@@ -34,9 +36,10 @@ impl BlockIndex {
         hash: &BlockHash,
         has_body: &mut dyn FnMut(&BlockHash) -> bool,
     ) -> Vec<BlockHash> {
+        self.load_sides(0);
         let mut subtree = match self.describe(hash) {
-            Some((record, _, true)) if record.height < self.base => {
-                self.marked_above(hash, record.height)
+            Some(info) if info.in_active_chain && info.height < self.base => {
+                self.marked_above(hash, info.height)
             }
             _ => self.subtree(hash),
         };
@@ -116,7 +119,7 @@ impl BlockIndex {
     }
 
     /// Adds a header to the valid header tips or removes it, according to its current state.
-    fn update_header_tip(&mut self, hash: &BlockHash) {
+    pub(super) fn update_header_tip(&mut self, hash: &BlockHash) {
         let Some(entry) = self.entries.get(hash) else {
             return;
         };

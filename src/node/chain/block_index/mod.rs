@@ -1,9 +1,9 @@
-//! The block index: the tree of all known headers, and fork choice. It writes nothing and has no
-//! clock; the engine reports changes to it. The old blocks of the active chain are read from the
-//! [`Archive`], and all other headers are in memory.
+//! The block index: the tree of all known headers, and fork choice. It has no clock, and the engine
+//! reports changes to it. Old headers are read from the [`Archive`], and all others are in memory.
 //!
 //! # Invariants
-//! - Every header is an entry, except for active blocks below `base` that have only one child.
+//! - The entries are the active blocks from `base`, the other headers from `sides.below`, and the
+//!   parents of the latter. `sides.below` is at most `base`.
 //! - `active` and `best_headers` start with the same block, at height `base`. In each, a block is
 //!   the parent of the next.
 //! - No block at or below `base` is disconnected, so the archive is constant below that height.
@@ -12,17 +12,20 @@
 
 mod eviction;
 mod invalidation;
+mod side_branches;
 mod tips;
 
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use quarry_core::consensus::{HeaderChain, MEDIAN_TIME_SPAN, ParentContext, median_time};
-use quarry_core::primitives::{BlockHash, Work};
+use quarry_core::primitives::{BlockHash, BlockHeader, CoinHasher, Work};
 pub use tips::{ChainTip, TipStatus};
 
 use super::archive::Archive;
-use crate::storage::{BodyState, HeaderRecord};
+use super::reader::HeaderInfo;
+use crate::storage::{ArchivedSides, BodyState, BranchState, HeaderRecord};
 
 /// Fork choice order: most work, then first received.
 type Rank = (Work, Reverse<u64>, BlockHash);
@@ -40,6 +43,8 @@ struct Entry {
     median_time: u32,
     /// Cumulative transaction count up to this block, valid once all those bodies are stored.
     transactions: u64,
+    /// Set only for an archived header of a side branch.
+    branch: Option<BranchState>,
 }
 
 impl Entry {
@@ -61,10 +66,12 @@ impl Entry {
 
 /// The tree of all known headers.
 pub struct BlockIndex {
-    /// Entries are boxed, because a hash map leaves up to half of its slots empty.
-    entries: HashMap<BlockHash, Box<Entry>>,
+    /// Entries are boxed, because a hash map leaves up to half of its slots empty. Like a txid,
+    /// a header's hash cannot be chosen, so the fast hasher is safe.
+    entries: HashMap<BlockHash, Box<Entry>, CoinHasher>,
     /// Without an archive, all headers stay in memory.
     archive: Option<Archive>,
+    sides: ArchivedSides,
     /// The number of known headers, including the archived ones.
     len: usize,
     /// The height at which the two chains below start.
@@ -91,8 +98,9 @@ impl BlockIndex {
     /// Builds an index without an archive from headers that are ordered parents first.
     pub fn new(genesis: BlockHash, records: Vec<(BlockHash, HeaderRecord)>) -> Self {
         let mut block_index = Self {
-            entries: HashMap::with_capacity(records.len()),
+            entries: HashMap::default(),
             archive: None,
+            sides: ArchivedSides::default(),
             len: 0,
             base: 0,
             active: vec![genesis],
@@ -114,11 +122,18 @@ impl BlockIndex {
 
     /// Adds a header whose parent is known.
     pub fn insert(&mut self, hash: BlockHash, record: HeaderRecord) {
+        self.load_sides(record.height.saturating_sub(1));
         self.add(hash, record);
         self.choose_best_headers();
     }
 
-    fn add(&mut self, hash: BlockHash, mut record: HeaderRecord) {
+    fn add(&mut self, hash: BlockHash, record: HeaderRecord) {
+        self.len += 1;
+        self.attach(hash, record, self.median_time_of(&record));
+    }
+
+    /// Makes a header an entry, and a child of its parent.
+    fn attach(&mut self, hash: BlockHash, mut record: HeaderRecord, median_time: u32) {
         let parent = record.header.prev_block;
         let (mut invalid_ancestor, mut transactions) = (false, 0);
         self.load_entry(&parent);
@@ -135,7 +150,8 @@ impl BlockIndex {
             children: Box::default(),
             invalid_ancestor,
             arrival: 0,
-            median_time: self.median_time_of(&record),
+            median_time,
+            branch: None,
             transactions: transactions + u64::from(record.tx_count.unwrap_or(0)),
         };
         self.add_entry(hash, entry);
@@ -143,7 +159,6 @@ impl BlockIndex {
 
     fn add_entry(&mut self, hash: BlockHash, entry: Entry) {
         let (record, parent) = (entry.record, entry.record.header.prev_block);
-        self.len += 1;
         if let Some(received) = record.received {
             self.next_received = self.next_received.max(received + 1);
         }
@@ -208,12 +223,41 @@ impl BlockIndex {
         self.entry(hash).map(|entry| entry.record)
     }
 
-    /// A block's record, its median time past and whether it is active, with one lookup.
-    pub fn describe(&self, hash: &BlockHash) -> Option<(HeaderRecord, u32, bool)> {
+    /// Like [`Self::get`], but saves the search of the archive for a new header near the tip.
+    pub(super) fn get_header(
+        &self,
+        hash: &BlockHash,
+        header: &BlockHeader,
+    ) -> Option<HeaderRecord> {
+        match self.entries.get(&header.prev_block) {
+            Some(parent) if !parent.children.contains(hash) => None,
+            _ => self.get(hash),
+        }
+    }
+
+    /// All that is known of a header, with one lookup.
+    pub fn describe(&self, hash: &BlockHash) -> Option<HeaderInfo> {
         let entry = self.entry(hash)?;
-        let is_active =
-            !self.entries.contains_key(hash) || self.active_at(entry.record.height) == Some(*hash);
-        Some((entry.record, entry.median_time, is_active))
+        let record = entry.record;
+        Some(HeaderInfo {
+            hash: *hash,
+            header: record.header,
+            height: record.height,
+            chainwork: record.chainwork,
+            state: record.state,
+            is_invalid: entry.is_invalid(),
+            in_active_chain: match &entry {
+                Cow::Owned(archived) => archived.branch.is_none(),
+                Cow::Borrowed(_) => self.active_at(record.height) == Some(*hash),
+            },
+            median_time_past: entry.median_time,
+            tx_count: record.tx_count,
+        })
+    }
+
+    /// The height below which the active chain is read from the archive.
+    pub(super) const fn base(&self) -> u32 {
+        self.base
     }
 
     /// The number of updates of the active chain since startup, and how many of them disconnected
@@ -243,9 +287,7 @@ impl BlockIndex {
 
     /// Whether the block or an ancestor of it is invalid.
     pub fn is_invalid(&self, hash: &BlockHash) -> bool {
-        self.entries
-            .get(hash)
-            .is_some_and(|entry| entry.is_invalid())
+        self.entry(hash).is_some_and(|entry| entry.is_invalid())
     }
 
     pub fn has_body(&self, hash: &BlockHash) -> bool {
@@ -272,8 +314,7 @@ impl BlockIndex {
     }
 
     pub fn is_active(&self, hash: &BlockHash) -> bool {
-        self.describe(hash)
-            .is_some_and(|(_, _, is_active)| is_active)
+        self.describe(hash).is_some_and(|info| info.in_active_chain)
     }
 
     /// The tip candidate with the most work; ties go to the first received.
@@ -340,6 +381,7 @@ impl BlockIndex {
     /// siblings in the order in which their bodies arrived (Bitcoin Core's
     /// `ReceivedBlockTransactions`).
     pub fn body_stored(&mut self, hash: &BlockHash, tx_count: u32) -> Vec<BlockHash> {
+        self.load_side(hash);
         if let Some(entry) = self.entries.get_mut(hash) {
             entry.record.state = BodyState::Stored;
             entry.record.tx_count = Some(tx_count);
@@ -470,7 +512,10 @@ impl BlockIndex {
     pub fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
         let mut at = *hash;
         loop {
-            let record = self.get(&at)?;
+            let Entry { record, branch, .. } = *self.entry(&at)?;
+            if branch.is_some_and(|branch| height < branch.shared_len) {
+                return self.active_at(height);
+            }
             if record.height < height {
                 return None;
             }

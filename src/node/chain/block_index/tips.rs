@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use quarry_core::primitives::BlockHash;
 
 use super::{BlockIndex, Entry};
-use crate::storage::{BodyState, HeaderRecord};
+use crate::storage::{BodyState, BranchState};
 
 /// The status of a chain tip, as in Bitcoin Core's `getchaintips`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,34 +36,60 @@ pub struct ChainTip {
     pub status: TipStatus,
 }
 
+impl ChainTip {
+    const fn of_branch(hash: BlockHash, height: u32, branch: BranchState) -> Self {
+        let status = if branch.is_invalid {
+            TipStatus::Invalid
+        } else if !branch.is_linked {
+            TipStatus::HeadersOnly
+        } else if branch.was_connected {
+            TipStatus::ValidFork
+        } else {
+            TipStatus::ValidHeaders
+        };
+        Self {
+            hash,
+            height,
+            branch_len: (height + 1).saturating_sub(branch.shared_len),
+            status,
+        }
+    }
+}
+
 impl BlockIndex {
     /// The active tip and all other tips at height `lowest` or above, highest first. Visits each
     /// block of those branches once, and does not walk the active or best header chain.
     pub fn tips(&self, lowest: u32) -> Vec<ChainTip> {
-        let (active_tip, _) = self.tip();
+        let (active_tip, record) = self.tip();
+        let mut tips = vec![ChainTip {
+            hash: active_tip,
+            height: record.height,
+            branch_len: 0,
+            status: TipStatus::Active,
+        }];
+        let (mut shared, mut connected) = (HashMap::new(), HashMap::new());
         let high = self
             .leaves
             .iter()
             .take_while(|(height, _)| height.0 >= lowest);
-        let others = high
-            .map(|(_, leaf)| leaf)
-            .filter(|leaf| **leaf != active_tip);
-        let (mut shared, mut connected) = (HashMap::new(), HashMap::new());
-        let mut tips: Vec<ChainTip> = std::iter::once(&active_tip)
-            .chain(others)
-            .filter_map(|hash| {
-                let entry = self.entries.get(hash)?;
-                let shared_len = self.shared_len(hash, &mut shared);
-                let branch_len = (entry.record.height + 1).saturating_sub(shared_len);
-                let is_active_tip = *hash == active_tip;
-                (is_active_tip || branch_len > 0).then(|| ChainTip {
-                    hash: *hash,
-                    height: entry.record.height,
-                    branch_len,
-                    status: self.tip_status(entry, hash, is_active_tip, &mut connected),
-                })
-            })
-            .collect();
+        for (height, hash) in high.filter(|(_, leaf)| *leaf != active_tip) {
+            let entry = &self.entries[hash];
+            let branch = BranchState {
+                shared_len: self.shared_len(hash, &mut shared),
+                is_invalid: entry.is_invalid(),
+                is_linked: entry.record.received.is_some(),
+                was_connected: self.was_connected(hash, &mut connected),
+            };
+            tips.push(ChainTip::of_branch(*hash, height.0, branch));
+        }
+        if let Some(archive) = self.archive.as_ref().filter(|_| lowest < self.sides.below) {
+            let summaries = archive.0.side_summaries(lowest..self.sides.below);
+            for (height, hash, side) in summaries.map_while(|it| archive.checked(it)) {
+                if side.is_tip {
+                    tips.push(ChainTip::of_branch(hash, height, side.branch));
+                }
+            }
+        }
         tips.sort_by_key(|tip| (Reverse(tip.height), tip.hash));
         tips
     }
@@ -74,17 +100,17 @@ impl BlockIndex {
         &self,
         hash: &BlockHash,
         known: &mut HashMap<BlockHash, T>,
-        mut decide: impl FnMut(&BlockHash, &HeaderRecord) -> Option<T>,
+        mut decide: impl FnMut(&BlockHash, &Entry) -> Option<T>,
     ) -> Option<T> {
         let mut path = Vec::new();
         let mut at = *hash;
         let found = loop {
-            let record = self.get(&at)?;
-            if let Some(found) = known.get(&at).copied().or_else(|| decide(&at, &record)) {
+            let entry = self.entry(&at)?;
+            if let Some(found) = known.get(&at).copied().or_else(|| decide(&at, &entry)) {
                 break found;
             }
             path.push(at);
-            at = record.header.prev_block;
+            at = entry.record.header.prev_block;
         };
         // Skip the tip itself: no other walk passes through it.
         known.extend(path.into_iter().skip(1).map(|passed| (passed, found)));
@@ -93,7 +119,10 @@ impl BlockIndex {
 
     /// Number of blocks that the chain ending at `hash` shares with the active chain.
     fn shared_len(&self, hash: &BlockHash, known: &mut HashMap<BlockHash, u32>) -> u32 {
-        let shared = self.find_ancestor(hash, known, |at, record| {
+        let shared = self.find_ancestor(hash, known, |at, Entry { record, branch, .. }| {
+            if let Some(branch) = branch {
+                return Some(branch.shared_len);
+            }
             if self.is_active(at) {
                 return Some(record.height + 1);
             }
@@ -109,34 +138,16 @@ impl BlockIndex {
 
     /// Whether every block between the fork point and `hash` has been connected at some time.
     fn was_connected(&self, hash: &BlockHash, known: &mut HashMap<BlockHash, bool>) -> bool {
-        let found = self.find_ancestor(hash, known, |at, record| {
-            if self.is_active(at) {
+        let found = self.find_ancestor(hash, known, |at, Entry { record, branch, .. }| {
+            if let Some(branch) = branch {
+                Some(branch.was_connected)
+            } else if self.is_active(at) {
                 Some(true)
             } else {
                 (record.state != BodyState::Connected).then_some(false)
             }
         });
         found.unwrap_or(false)
-    }
-
-    fn tip_status(
-        &self,
-        entry: &Entry,
-        hash: &BlockHash,
-        is_active_tip: bool,
-        connected: &mut HashMap<BlockHash, bool>,
-    ) -> TipStatus {
-        if is_active_tip {
-            TipStatus::Active
-        } else if entry.is_invalid() {
-            TipStatus::Invalid
-        } else if entry.record.received.is_none() {
-            TipStatus::HeadersOnly
-        } else if self.was_connected(hash, connected) {
-            TipStatus::ValidFork
-        } else {
-            TipStatus::ValidHeaders
-        }
     }
 }
 

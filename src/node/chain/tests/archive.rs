@@ -1,4 +1,4 @@
-//! The block index with most of its headers on disk, and the upgrade from schema 3.
+//! The block index with most of its headers on disk, and the upgrades of the schema.
 
 use quarry_core::primitives::sha256;
 
@@ -31,6 +31,7 @@ fn assert_equals_full_index(chain: &TestChain) {
             (
                 it.describe(hash),
                 it.is_invalid(hash),
+                it.get_header(hash, &record.header),
                 it.parent_context(hash),
                 it.ancestor(hash, record.height / 2),
                 it.missing_bodies_towards(hash, 99),
@@ -40,26 +41,72 @@ fn assert_equals_full_index(chain: &TestChain) {
         };
         assert_eq!(of_block(&index), of_block(&full));
     }
+    drop(index);
+    let (active, side): (Vec<_>, Vec<_>) =
+        records.into_iter().partition(|it| full.is_active(&it.0));
+    let listed = reader.side_headers(0..u32::MAX).unwrap();
+    assert!(
+        listed
+            .map(|it| it.unwrap().1)
+            .eq(side.iter().map(|it| it.0))
+    );
+    let headers = active[1..].iter().map(|it| it.1.header);
+    assert!(headers.eq(reader.headers_after(&[], &BlockHash::ZERO, usize::MAX)));
+    let bodies = active.iter().map(|it| reader.raw_block(&it.0).unwrap());
+    assert!(bodies.eq(reader.each_raw_block().map(Result::ok)));
     verify::startup::check_links(reader.store(), &records[0].0).unwrap();
 }
 
 #[test]
-fn memory_holds_only_recent_blocks_and_side_branches() {
+fn memory_holds_only_recent_blocks() {
     let mut chain = TestChain::new();
     let blocks = chain.extend(99);
     // Four recent blocks, and the highest archived one.
     assert_eq!((chain.reader().header_count(), loaded(&chain)), (100, 5));
     branch(&chain, blocks[9].hash(), 2, 1);
+    // The branch and its fork point.
+    assert_eq!((chain.reader().header_count(), loaded(&chain)), (102, 8));
+    chain.extend(4);
     for _ in 0..2 {
-        // The branch and its fork point.
-        assert_eq!((chain.reader().header_count(), loaded(&chain)), (102, 8));
+        assert_eq!((chain.reader().header_count(), loaded(&chain)), (106, 5));
         chain.restart();
     }
 }
 
 #[test]
+fn lost_branch_leaves_memory_and_can_win_again() {
+    let mut chain = TestChain::new();
+    let genesis = tip(&chain);
+    let lost = chain.extend(40);
+    for block in branch(&chain, genesis, 41, 1) {
+        chain.submit(&block).unwrap();
+    }
+    for _ in 0..2 {
+        // The end of each branch.
+        assert_eq!(loaded(&chain), 10);
+        assert_equals_full_index(&chain);
+        chain.restart();
+    }
+    for block in branch(&chain, lost[39].hash(), 2, 2) {
+        chain.submit(&block).unwrap();
+    }
+    assert_eq!(chain.reader().hash_at(1), Some(lost[0].hash()));
+    assert_equals_full_index(&chain);
+    assert_consistent(&chain);
+}
+
+#[test]
 fn random_forks_at_any_depth_equal_a_full_index() {
-    for seed in 0..2_u32 {
+    random_forks(0..2);
+}
+
+#[test]
+fn random_forks_at_any_depth_equal_a_full_index_long_variant() {
+    random_forks(2..30);
+}
+
+fn random_forks(seeds: std::ops::Range<u32>) {
+    for seed in seeds {
         let mut chain = TestChain::new();
         let mut blocks = chain.extend(15);
         for step in 0..50 {
@@ -88,7 +135,7 @@ fn random_forks_at_any_depth_equal_a_full_index() {
 }
 
 #[test]
-fn schema_3_is_upgraded_with_its_side_branches() {
+fn earlier_schemas_are_upgraded_with_their_side_branches() {
     let mut chain = TestChain::new();
     let blocks = chain.extend(80);
     let side = branch(&chain, blocks[4].hash(), 3, 1);
@@ -98,16 +145,18 @@ fn schema_3_is_upgraded_with_its_side_branches() {
         .invalidate_block_blocking(blocks[78].hash())
         .unwrap();
     let tips = chain.reader().tips();
-    chain.reader().store().downgrade();
-    let found = inspect(chain.dir.path(), chain.reader().spec(), true, &mut |_| {});
-    assert_eq!(found.unwrap().unwrap().contradiction, None);
-    chain.restart();
-    assert_eq!(
-        chain.reader().store().identity().unwrap().schema,
-        Some(SCHEMA_VERSION)
-    );
-    assert_eq!((chain.reader().tips(), loaded(&chain)), (tips, 11));
-    assert_equals_full_index(&chain);
+    for schema in [4, 3] {
+        chain.reader().store().downgrade(schema);
+        let found = inspect(chain.dir.path(), chain.reader().spec(), true, &mut |_| {});
+        assert_eq!(found.unwrap().unwrap().contradiction, None);
+        chain.restart();
+        assert_eq!(
+            chain.reader().store().identity().unwrap().schema,
+            Some(SCHEMA_VERSION)
+        );
+        assert_eq!((chain.reader().tips(), loaded(&chain)), (tips.clone(), 7));
+        assert_equals_full_index(&chain);
+    }
 }
 
 #[test]

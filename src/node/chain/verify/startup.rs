@@ -7,7 +7,7 @@ use quarry_core::primitives::{Block, BlockHash, CoinStats, coins_of};
 
 use crate::chain::connect::touched_addresses;
 use crate::chain::error::ChainError;
-use crate::storage::{BodyState, SCHEMA_VERSION, StorageError, Store};
+use crate::storage::{BodyState, StorageError, Store, UPGRADABLE_SCHEMA};
 
 type Check = Result<(), ChainError>;
 
@@ -56,10 +56,12 @@ pub(crate) fn check_links(store: &Store, genesis: &BlockHash) -> Check {
             )));
         }
     }
-    if store.identity()?.schema == Some(SCHEMA_VERSION) {
+    if store.identity()?.schema > Some(UPGRADABLE_SCHEMA) {
         let archived = store.archived_count()?;
         (0..archived).try_for_each(|height| store.summary(height).map(drop))?;
-        let found = archived as usize + store.unarchived_headers()?.len();
+        let mut sides = store.side_summaries(0..store.archived_sides()?.below);
+        let sides = sides.try_fold(0, |count, side| side.map(|_| count + 1))?;
+        let found = archived as usize + sides + store.unarchived_headers()?.len();
         if found != count {
             return Err(corrupt(format!(
                 "{count} headers are stored, but {found} are listed"

@@ -1,7 +1,7 @@
 //! Adds the chain's blocks to the index.
 
+use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::collections::{HashMap, HashSet};
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{BlockHash, Coin, Script, TxOut};
@@ -98,18 +98,10 @@ pub(super) fn index_side_branches(
     proceed: impl Fn() -> bool,
 ) -> Result<(), StorageError> {
     let Branch { reader, store, .. } = branch;
-    let mut visited = HashSet::new();
-    for tip in reader.tips() {
-        let mut hash = tip.hash;
-        while let Some(info) = reader.header_info(&hash)
-            && !info.in_active_chain
-            && visited.insert(hash)
-            && proceed()
-        {
-            if info.tx_count.is_some() && !store.has_block(&hash)? {
-                index_side_block(branch, hash, info.height)?;
-            }
-            hash = info.header.prev_block;
+    for header in reader.side_headers(0..u32::MAX)?.take_while(|_| proceed()) {
+        let (height, hash) = header?;
+        if !store.has_block(&hash)? {
+            index_side_block(branch, hash, height)?;
         }
     }
     Ok(())

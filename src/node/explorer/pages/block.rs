@@ -42,7 +42,7 @@ pub(super) async fn block(
         let body = html! {
             h1 { (title) " " (BlockState::of(&info).badge()) }
             (summary(reader, &info, block.as_ref()))
-            (rivals(reader, &info))
+            (rivals(reader, &info)?)
             (card("transactions", "Transactions", transactions))
             (proof_of_work(&info))
             (card("bytes", "Header bytes", header_bytes(&info.header)))
@@ -118,20 +118,20 @@ fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Ma
 }
 
 /// Lists the other blocks at the same height, the active one first.
-fn rivals(reader: &ChainReader, info: &HeaderInfo) -> Markup {
-    let height = info.height;
-    let tips = reader.tips_from(height).into_iter();
-    let on_side_branches = tips
-        .filter(|tip| tip.height.saturating_sub(tip.branch_len) < height)
-        .filter_map(|tip| reader.ancestor(&tip.hash, height));
-    let hashes = reader.hash_at(height).into_iter().chain(on_side_branches);
-    let mut rivals: Vec<HeaderInfo> = Vec::new();
-    for hash in hashes.filter(|hash| *hash != info.hash).take(MAX_RIVALS) {
-        if rivals.iter().all(|rival| rival.hash != hash) {
-            rivals.extend(reader.header_info(&hash));
-        }
+fn rivals(reader: &ChainReader, info: &HeaderInfo) -> Result<Markup, RequestError> {
+    let mut hashes: Vec<_> = reader.hash_at(info.height).into_iter().collect();
+    for header in reader
+        .side_headers(info.height..info.height + 1)?
+        .take(MAX_RIVALS + 1)
+    {
+        hashes.push(header?.1);
     }
-    html! {
+    let others = hashes
+        .iter()
+        .filter(|hash| **hash != info.hash)
+        .take(MAX_RIVALS);
+    let rivals: Vec<_> = others.filter_map(|hash| reader.header_info(hash)).collect();
+    Ok(html! {
         @if !rivals.is_empty() {
             (card("rivals", "Rival blocks at this height", html! {
                 table {
@@ -152,7 +152,7 @@ fn rivals(reader: &ChainReader, info: &HeaderInfo) -> Markup {
                 }
             }))
         }
-    }
+    })
 }
 
 /// Shows the hash above the target, and marks the digit that decides the comparison.

@@ -1,13 +1,15 @@
-//! The entries that let a node start without reading the old headers of its active chain.
+//! The entries that let a node start without reading its old headers.
 //!
 //! The lowest blocks of the active chain are *archived*: each has a [`BlockSummary`], and the block
-//! index reads it on demand. All other headers are found at startup through two lists.
+//! index reads it on demand. So are the lowest headers of side branches, each with a
+//! [`SideSummary`]. All other headers are found at startup through two lists.
 //!
 //! # Invariants
 //! - Every stored header is in the list by height.
 //! - The side list has every header at an archived height that is not on the active chain, and no
 //!   archived block.
 //! - The batch that disconnects an archived block also lowers the number of archived blocks.
+//! - [`ArchivedSides`] is lowered before any write that would outdate a [`SideSummary`] below it.
 
 use std::ops::Range;
 
@@ -16,12 +18,15 @@ use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 use quarry_core::util::progress::ProgressLog;
 use rocksdb::IteratorMode;
+use serde::de::DeserializeOwned;
 
-use super::{Durability, SCHEMA_VERSION, Store};
+use super::{Durability, SCHEMA_VERSION, Store, UPGRADABLE_SCHEMA};
 use crate::storage::codec;
 use crate::storage::error::StorageError;
 use crate::storage::keys::{self, column, meta};
-use crate::storage::records::{BlockSummary, HeaderRecord, ListedHeader};
+use crate::storage::records::{
+    ArchivedSides, BlockSummary, HeaderRecord, ListedHeader, SideSummary,
+};
 
 /// Headers per write batch of the upgrade from schema 3.
 const UPGRADE_BATCH: usize = if cfg!(test) { 7 } else { 10_000 };
@@ -35,10 +40,56 @@ impl Store {
 
     /// Reads the summary of an archived block.
     pub(crate) fn summary(&self, height: u32) -> Result<BlockSummary, StorageError> {
-        let key = keys::list_start(meta::SUMMARIES, height);
-        let bytes = self.get(column::META, &key)?;
-        let missing = || StorageError::corrupt(column::META, &key, "the entry is missing".into());
-        codec::decode(column::META, &key, &bytes.ok_or_else(missing)?)
+        self.required(&keys::list_start(meta::SUMMARIES, height))
+    }
+
+    pub(crate) fn archived_sides(&self) -> Result<ArchivedSides, StorageError> {
+        let bytes = self.get(column::META, meta::ARCHIVED_SIDES)?;
+        let decode = |it: Vec<u8>| codec::decode(column::META, meta::ARCHIVED_SIDES, &it);
+        bytes.map_or(Ok(ArchivedSides::default()), decode)
+    }
+
+    /// Reads the summary of an archived header of a side branch.
+    pub(crate) fn side_summary(
+        &self,
+        hash: &BlockHash,
+        height: u32,
+    ) -> Result<SideSummary, StorageError> {
+        self.required(&keys::listed(meta::SIDE, height, hash))
+    }
+
+    fn required<T: DeserializeOwned>(&self, key: &[u8]) -> Result<T, StorageError> {
+        let bytes = self.get(column::META, key)?;
+        let missing = || StorageError::corrupt(column::META, key, "the entry is missing".into());
+        codec::decode(column::META, key, &bytes.ok_or_else(missing)?)
+    }
+
+    /// Iterates over the headers of side branches within `heights`, lowest first. They must all be
+    /// archived.
+    pub(crate) fn side_summaries(
+        &self,
+        heights: Range<u32>,
+    ) -> impl Iterator<Item = Result<(u32, BlockHash, SideSummary), StorageError>> {
+        self.list(meta::SIDE, heights).map(|entry| {
+            let (height, hash, value) = entry?;
+            Ok((
+                height,
+                hash,
+                codec::decode(column::META, hash.as_bytes(), &value)?,
+            ))
+        })
+    }
+
+    /// Iterates over the headers within `heights`, lowest first, except for the archived blocks of
+    /// the active chain.
+    pub(crate) fn side_and_recent_headers(
+        &self,
+        heights: Range<u32>,
+    ) -> Result<impl Iterator<Item = Result<(u32, BlockHash), StorageError>>, StorageError> {
+        let recent = self.archived_count()?.clamp(heights.start, heights.end);
+        let side = self.list(meta::SIDE, heights.start..recent);
+        let listed = side.chain(self.list(meta::BY_HEIGHT, recent..heights.end));
+        Ok(listed.map_ok(|(height, hash, _)| (height, hash)))
     }
 
     /// Iterates over the headers of all branches within `heights`, lowest first.
@@ -58,22 +109,21 @@ impl Store {
         })
     }
 
-    /// Reads all headers except those of archived blocks, lowest first.
+    /// Reads all headers that are not archived, lowest first.
     pub(crate) fn unarchived_headers(
         &self,
     ) -> Result<Vec<(BlockHash, HeaderRecord)>, StorageError> {
-        let count = self.archived_count()?;
-        let side = self.list(meta::SIDE, 0..count);
-        let listed = side.chain(self.list(meta::BY_HEIGHT, count..u32::MAX));
-        let records = listed.map(|entry| {
-            let (_, hash, _) = entry?;
-            let record = self.header(&hash)?.ok_or_else(|| {
-                let reason = "the header is missing".to_owned();
-                StorageError::corrupt(column::HEADERS, hash.as_bytes(), reason)
-            })?;
-            Ok((hash, record))
-        });
-        records.collect()
+        let listed = self.side_and_recent_headers(self.archived_sides()?.below..u32::MAX)?;
+        let read = |(_, hash)| Ok((hash, self.known_header(&hash)?));
+        listed.map(|entry| entry.and_then(read)).collect()
+    }
+
+    /// Reads a header whose absence shows corruption.
+    pub(crate) fn known_header(&self, hash: &BlockHash) -> Result<HeaderRecord, StorageError> {
+        self.header(hash)?.ok_or_else(|| {
+            let reason = "the header is missing".to_owned();
+            StorageError::corrupt(column::HEADERS, hash.as_bytes(), reason)
+        })
     }
 
     fn list(
@@ -91,9 +141,23 @@ impl Store {
         })
     }
 
-    /// Upgrades schema 3, which lacks the list by height. Entries are only added, and the version
-    /// changes last, so an interrupted upgrade leaves a valid database of schema 3.
-    pub(super) fn upgrade(&self) -> Result<(), StorageError> {
+    /// Upgrades schema 3, which lacks the list by height, or schema 4, which has archived no side
+    /// branch. Entries are only added, and the version changes last, so an interrupted upgrade
+    /// leaves a valid database of the old schema.
+    pub(super) fn upgrade(&self, from: u32) -> Result<(), StorageError> {
+        if from == UPGRADABLE_SCHEMA {
+            self.list_all_headers()?;
+        }
+        let mut batch = self.batch();
+        batch.put(column::META, meta::SCHEMA, &SCHEMA_VERSION.to_be_bytes());
+        self.commit(batch, Durability::Synced)?;
+        log::warn!(
+            "upgraded the chain database to schema {SCHEMA_VERSION}, which earlier releases cannot open"
+        );
+        Ok(())
+    }
+
+    fn list_all_headers(&self) -> Result<(), StorageError> {
         let total = self.coin_stats()?.map_or(0, |stats| stats.height);
         let (mut progress, mut done) = (ProgressLog::start(), 0);
         for headers in &self.headers().chunks(UPGRADE_BATCH) {
@@ -108,22 +172,23 @@ impl Store {
         }
         // The old files have no Bloom filters, so each lookup would read all those of level 0.
         self.compact(column::HEADERS);
-        let mut batch = self.batch();
-        batch.put(column::META, meta::SCHEMA, &SCHEMA_VERSION.to_be_bytes());
-        self.commit(batch, Durability::Synced)?;
-        log::warn!("upgraded the chain database to schema 4, which earlier releases cannot open");
         Ok(())
     }
 
-    /// Removes what schema 4 has added, for tests of the upgrade.
+    /// Removes what later schemas have added, for tests of the upgrade.
     #[cfg(test)]
-    pub(crate) fn downgrade(&self) {
+    pub(crate) fn downgrade(&self, schema: u32) {
         let lists = [meta::BY_HEIGHT, meta::SIDE, meta::SUMMARIES];
-        for (name, key, _) in self.dump() {
-            if name == column::META && (lists.contains(&key[0]) || key == meta::ARCHIVED) {
-                self.delete_raw(name, &key);
+        let mut batch = self.batch();
+        for (name, key, _) in self.dump().into_iter().filter(|it| it.0 == column::META) {
+            if schema == 3 && (lists.contains(&key[0]) || key == meta::ARCHIVED) {
+                batch.delete(name, &key);
+            } else if key[0] == meta::SIDE {
+                batch.put(name, &key, &[]);
             }
         }
-        self.put_raw(column::META, meta::SCHEMA, &3_u32.to_be_bytes());
+        batch.delete(column::META, meta::ARCHIVED_SIDES);
+        batch.put(column::META, meta::SCHEMA, &schema.to_be_bytes());
+        self.commit(batch, Durability::Buffered).unwrap();
     }
 }

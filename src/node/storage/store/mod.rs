@@ -1,5 +1,6 @@
 //! [`Store`]: opening the database, checking its identity, committing batches and typed reads.
 
+mod active_blocks;
 mod addresses;
 mod archive;
 mod checkpoint;
@@ -9,6 +10,7 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+pub(crate) use active_blocks::StoredBlock;
 pub use addresses::HistoryEntry;
 use quarry_core::primitives::{
     Block, BlockHash, BlockUndo, ChainId, Coin, CoinStats, Decode, OutPoint, PubkeyHash,
@@ -31,8 +33,8 @@ use super::options::{WriteBuffers, column_options, database_options, shared_cach
 use super::records::{HeaderRecord, TransactionRecord, decode_header, decode_stats};
 
 /// Version of the database schema described in the [`storage`](crate::storage) documentation.
-pub const SCHEMA_VERSION: u32 = 4;
-/// The earlier version that [`Store::open`] upgrades. Its entries have the same formats.
+pub const SCHEMA_VERSION: u32 = 5;
+/// The earliest version that [`Store::open`] upgrades. Its entries have the same formats.
 pub(crate) const UPGRADABLE_SCHEMA: u32 = 3;
 
 /// A column family with more SST files than this, and less data than [`COMPACT_BELOW_BYTES`], is
@@ -99,7 +101,7 @@ impl Store {
     }
 
     /// Rejects a database of another schema or network. Writes the identity records into a new
-    /// database, and upgrades one of the previous schema.
+    /// database, and upgrades one of an earlier schema.
     fn check_identity(&self, id: &ChainId, spec: &str) -> Result<(), StorageError> {
         let path = || self.path.clone();
         let Some(version) = self.get(column::META, meta::SCHEMA)? else {
@@ -127,7 +129,7 @@ impl Store {
                     known,
                 });
             }
-            std::cmp::Ordering::Less if found != UPGRADABLE_SCHEMA => {
+            std::cmp::Ordering::Less if found < UPGRADABLE_SCHEMA => {
                 return Err(StorageError::OlderSchema {
                     path: path(),
                     found,
@@ -143,8 +145,8 @@ impl Store {
                 stored_spec: String::from_utf8_lossy(&stored).into_owned(),
             });
         }
-        if found == UPGRADABLE_SCHEMA {
-            self.upgrade()?;
+        if found < known {
+            self.upgrade(found)?;
         }
         Ok(())
     }
@@ -447,6 +449,9 @@ impl Store {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn coins(&self, outpoints: &[OutPoint]) -> Result<Vec<Option<Coin>>, StorageError> {
+        if outpoints.is_empty() {
+            return Ok(Vec::new());
+        }
         let keys: Vec<_> = outpoints.iter().map(keys::outpoint).collect();
         let entries = self
             .db
