@@ -4,6 +4,7 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use itertools::Itertools;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, BlockHash, Decode};
 use quarry_lab::NODES;
@@ -15,6 +16,8 @@ use serde_json::{Value, json};
 use super::context::{Context, quarry_command};
 use super::error::{CliError, CliResult, Context as _};
 
+/// With more, a response with the largest blocks could exceed the limit of the RPC server.
+const BLOCKS_PER_REQUEST: usize = 24;
 /// How long to wait for the database lock, which another command or a node that is starting or
 /// stopping may hold.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -117,8 +120,33 @@ impl Backend {
         }
     }
 
+    /// Passes the serialized blocks of the active chain to `visit`, up to the tip's `height`.
+    pub(crate) fn each_raw_block(
+        &self,
+        height: u32,
+        mut visit: impl FnMut(&[u8]) -> CliResult,
+    ) -> CliResult {
+        let client = match self {
+            Self::Online(client) => client,
+            Self::Offline(chain) => {
+                let mut blocks = chain.reader().each_raw_block();
+                return blocks.try_for_each(|raw| visit(&raw.or_fail()?));
+            }
+        };
+        for heights in &(0..=height).chunks(BLOCKS_PER_REQUEST) {
+            let hashes = client.get_each("getblockhash", heights.map(|at| json!([at])));
+            let hashes: Vec<BlockHash> =
+                hashes.or_fail_to("read the chain, which may have been reorganised")?;
+            let params = hashes.iter().map(|hash| json!([hash, 0]));
+            for text in client.get_each::<String>("getblock", params).or_fail()? {
+                visit(&hex::decode(text).or_fail_to("decode the getblock response")?)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns a serialized block.
-    pub(crate) fn raw_block(&self, hash: &BlockHash) -> CliResult<Vec<u8>> {
+    fn raw_block(&self, hash: &BlockHash) -> CliResult<Vec<u8>> {
         match self {
             Self::Offline(chain) => chain
                 .raw_block(hash)

@@ -319,13 +319,10 @@ pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
     let mut out = BufWriter::with_capacity(BUFFER, file);
     let bar = progress::blocks("Exporting", u64::from(height) + 1);
     let mut parent = BlockHash::ZERO;
-    let written = (0..=height).try_for_each(|height| {
-        let hash = backend.hash_at(height)?;
-        let raw = backend.raw_block(&hash)?;
-        check_parent(&raw, &parent)?;
-        parent = hash;
+    let written = backend.each_raw_block(height, |raw| {
+        parent = check_parent(raw, &parent)?;
         bar.inc(1);
-        write_record(&mut out, context.spec.magic(), &raw).or_fail_to(format!("write {shown}"))
+        write_record(&mut out, context.spec.magic(), raw).or_fail_to(format!("write {shown}"))
     });
     bar.finish_and_clear();
     written?;
@@ -361,13 +358,13 @@ fn is_file_to_replace(path: &Path) -> CliResult<bool> {
     }
 }
 
-/// Checks that the serialized block `raw` is a child of `parent`. A running node may reorganise
-/// during an export, and the file must not mix two branches.
-fn check_parent(raw: &[u8], parent: &BlockHash) -> CliResult {
+/// Checks that the serialized block `raw` is a child of `parent`, and returns its hash. A running
+/// node may reorganise during an export, and the file must not mix two branches.
+fn check_parent(raw: &[u8], parent: &BlockHash) -> CliResult<BlockHash> {
     let header = raw.get(..HEADER_LEN).unwrap_or(raw);
     let header = BlockHeader::from_bytes(header).or_fail_to("decode a block header")?;
     if header.prev_block == *parent {
-        Ok(())
+        Ok(header.hash())
     } else {
         Err(CliError::failure(
             "the chain was reorganised during the export; try again",

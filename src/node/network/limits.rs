@@ -129,8 +129,13 @@ pub(super) const REQUEST_COST: u64 = 1 << 10;
 const BLOCK_COST: u64 = 256;
 
 /// The cost of a request for `blocks` blocks, excluding the response size.
-pub(super) const fn blocks_request_cost(blocks: usize) -> u64 {
-    REQUEST_COST + BLOCK_COST * blocks as u64
+pub(super) const fn blocks_request_cost(blocks: usize, is_unmetered: bool) -> u64 {
+    REQUEST_COST
+        + if is_unmetered {
+            0
+        } else {
+            BLOCK_COST * blocks as u64
+        }
 }
 
 /// Per-peer quota for requests for missing transactions of compact blocks.
@@ -166,7 +171,7 @@ pub(super) fn side_blocks_quota() -> TokenBucket {
     TokenBucket::new(64 << 20, Duration::from_secs(3_600))
 }
 
-/// Least bytes charged to [`side_blocks_quota`], because each header also stays in memory.
+/// Least bytes charged to [`side_blocks_quota`], because each header also takes memory until it is archived.
 pub(super) const MIN_SIDE_BLOCK_COST: usize = 8 << 10;
 
 /// Node-wide quota, in bytes, for serving old blocks to untrusted peers. A lower one would stall

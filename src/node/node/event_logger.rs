@@ -2,9 +2,10 @@
 //!
 //! The task only reads the event log. If it lags, log lines are lost but the node is unaffected.
 
+use std::time::Duration;
+
 use quarry_core::primitives::BlockHash;
-use quarry_core::util::LogLimiter;
-use quarry_core::util::log;
+use quarry_core::util::{LogLimiter, TokenBucket, log};
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
@@ -16,6 +17,10 @@ pub(super) const NOTICE_CAPACITY: usize = 64;
 /// Maximum log lines per hour for peer connections, and separately for rejected blocks. Remote
 /// peers control the rate of both.
 const LINES_PER_HOUR: u32 = 600;
+
+/// Connected and disconnected blocks that are logged in a row, and the time in which that allowance
+/// returns. A download or a deep reorg has more, and logs its progress or result instead.
+const BLOCK_LINES: (u64, Duration) = (1_000, Duration::from_secs(100));
 
 /// An event that the terminal UI displays immediately.
 #[derive(Debug, Clone)]
@@ -42,10 +47,7 @@ pub(super) async fn report(
     cancel: CancellationToken,
 ) -> Result<(), std::convert::Infallible> {
     let started = std::time::Instant::now();
-    let mut budgets = Budgets {
-        peers: LogLimiter::new("peer connections", LINES_PER_HOUR),
-        rejected: LogLimiter::new("rejected blocks", LINES_PER_HOUR),
-    };
+    let mut budgets = Budgets::new();
     loop {
         let event = tokio::select! {
             () = cancel.cancelled() => return Ok(()),
@@ -70,13 +72,25 @@ pub(super) async fn report(
 struct Budgets {
     peers: LogLimiter,
     rejected: LogLimiter,
+    blocks: TokenBucket,
 }
 
 impl Budgets {
+    fn new() -> Self {
+        Self {
+            peers: LogLimiter::new("peer connections", LINES_PER_HOUR),
+            rejected: LogLimiter::new("rejected blocks", LINES_PER_HOUR),
+            blocks: TokenBucket::new(BLOCK_LINES.0, BLOCK_LINES.1),
+        }
+    }
+
     fn allow(&mut self, event: &Event, now: u64) -> bool {
         match event {
             Event::Peer(_) => self.peers.allows(now),
             Event::Chain(ChainEvent::Rejected { .. }) => self.rejected.allows(now),
+            Event::Chain(ChainEvent::Connected { .. } | ChainEvent::Disconnected { .. }) => {
+                self.blocks.try_acquire(Duration::from_millis(now), 1)
+            }
             Event::Chain(_) | Event::Mempool(_) => true,
         }
     }
@@ -148,15 +162,12 @@ mod tests {
     use super::*;
 
     /// P19: a peer cannot fill the disk with log lines by reconnecting or by sending invalid
-    /// blocks. Other chain events are always logged.
+    /// blocks. Nor does a download fill it.
     ///
     /// Covers scenario P19.
     #[test]
     fn peer_triggered_log_lines_are_rate_limited() {
-        let mut budgets = Budgets {
-            peers: LogLimiter::new("peers", LINES_PER_HOUR),
-            rejected: LogLimiter::new("blocks", LINES_PER_HOUR),
-        };
+        let mut budgets = Budgets::new();
         let gone = Event::Peer(PeerEvent::Disconnected {
             peer: String::new(),
             reason: String::new(),
@@ -166,8 +177,16 @@ mod tests {
             reason: String::new(),
         });
         let advanced = Event::Chain(ChainEvent::HeadersAdvanced { height: 1 });
+        let block = quarry_core::consensus::ChainSpec::regtest().genesis_block();
+        let connected = Event::Chain(ChainEvent::Connected {
+            hash: block.hash(),
+            height: 0,
+            block: block.into(),
+        });
         let mut logged = |event| (0..100_000).filter(|_| budgets.allow(event, 7)).count();
         assert_eq!([logged(&gone), logged(&rejected)], [600, 600]);
         assert_eq!(logged(&advanced), 100_000);
+        assert_eq!(logged(&connected), 1_000);
+        assert!(budgets.allow(&connected, 107));
     }
 }

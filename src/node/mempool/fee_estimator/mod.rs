@@ -148,7 +148,8 @@ impl Estimator {
             return;
         }
         (self.height, self.blocks) = (height, self.blocks.saturating_add(1));
-        for bucket in &mut self.buckets {
+        // Most buckets are empty, and during initial block download all are.
+        for bucket in self.buckets.iter_mut().filter(|bucket| bucket.total > 0.0) {
             bucket.total *= DECAY;
             bucket.rate_sum *= DECAY;
             for count in &mut bucket.confirmed {

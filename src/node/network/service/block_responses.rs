@@ -8,8 +8,12 @@ use crate::chain::{ChainReader, HintSource, PreparedBlock};
 use crate::network::NetworkError;
 use crate::network::req_resp::{Reply, Version};
 use crate::network::sync::{BlocksResponse, Download, RequestFailure};
+use crate::storage::StoredBlock;
 use crate::wire::limits::BLOCKS_SOFT_LIMIT;
 use crate::wire::{HintedBlock, HintedBlocks, Response};
+
+/// Shorter requests are for large blocks, of which an iterator would read too much ahead.
+const MIN_SCAN_BLOCKS: usize = if cfg!(test) { 2 } else { 16 };
 
 /// Builds a response of at most `budget` bytes, hints included, but with at least one block if any
 /// is found. Stored invalid blocks are skipped, because the peer would penalize us for them.
@@ -21,24 +25,26 @@ pub(super) fn build(
 ) -> Result<Reply, NetworkError> {
     let mut blocks = Vec::with_capacity(hashes.len());
     let mut bytes = 0;
+    // A download requests consecutive blocks.
+    let first = hashes.first().filter(|_| hashes.len() >= MIN_SCAN_BLOCKS);
+    let mut scanned = first
+        .into_iter()
+        .flat_map(|it| reader.old_blocks_from(it))
+        .peekable();
     for hash in hashes {
         if bytes > BLOCKS_SOFT_LIMIT {
             break;
         }
-        if reader.header_info(hash).is_some_and(|info| info.is_invalid) {
+        let found = match scanned.next_if(|stored| stored.hash == *hash) {
+            Some(StoredBlock { body, hints, .. }) => Some(HintedBlock { block: body, hints }),
+            None => look_up(reader, hash)?,
+        };
+        let Some(mut next) = found else {
             continue;
+        };
+        if version == Version::V1 {
+            next.hints = Vec::new();
         }
-        let block = reader
-            .raw_block(hash)
-            .map_err(|error| NetworkError::Chain(error.to_string()))?;
-        let Some(block) = block else {
-            continue;
-        };
-        let hints = match version {
-            Version::V1 => Vec::new(),
-            Version::V2 => stored_hints(reader, hash),
-        };
-        let mut next = HintedBlock { block, hints };
         if bytes + next.size() > budget {
             if !blocks.is_empty() {
                 break;
@@ -58,6 +64,19 @@ pub(super) fn build(
             is_unmetered: false,
         }),
     })
+}
+
+fn look_up(reader: &ChainReader, hash: &BlockHash) -> Result<Option<HintedBlock>, NetworkError> {
+    if reader.header_info(hash).is_some_and(|info| info.is_invalid) {
+        return Ok(None);
+    }
+    let block = reader
+        .raw_block(hash)
+        .map_err(|error| NetworkError::Chain(error.to_string()))?;
+    Ok(block.map(|block| HintedBlock {
+        block,
+        hints: stored_hints(reader, hash),
+    }))
 }
 
 /// A block's hints. They are optional, so a damaged record does not stop the node.
@@ -178,6 +197,23 @@ mod tests {
         assert_eq!(hint_lengths(first + 31), [0]);
         let whole = serve(&chain, &blocks, Version::V2, usize::MAX);
         assert_eq!(response_bytes(&whole), all);
+    }
+
+    #[test]
+    fn old_blocks_are_served_with_their_hints_in_the_requested_order() {
+        let (chain, mut blocks) = chain_with_payments();
+        blocks.push(chain.block_on(blocks[0].hash(), Vec::new(), 1));
+        chain.submit(&blocks[3]).unwrap();
+        chain.extend(9);
+        assert!(chain.reader().old_blocks_from(&blocks[0].hash()).count() >= 3);
+        for order in [[0, 1, 2], [0, 3, 2], [2, 0, 0], [3, 1, 2]] {
+            let wanted = order.map(|at| blocks[at].clone());
+            let Reply::HintedBlocks(sent) = serve(&chain, &wanted, Version::V2, usize::MAX) else {
+                panic!("not a version 2 response");
+            };
+            let sent = sent.blocks.into_iter().map(|it| (it.block, it.hints.len()));
+            assert!(sent.eq(wanted.map(|it| (it.to_bytes(), 32 * (it.transactions.len() - 1)))));
+        }
     }
 
     #[test]

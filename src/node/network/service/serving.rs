@@ -279,7 +279,7 @@ fn admit(peer: &mut Peer, now: Duration, request: &Request) -> bool {
         _ if peer.status.is_none() => false,
         Request::Headers(_) => peer.quotas.chain.try_acquire(now, REQUEST_COST),
         Request::Blocks(hashes) => {
-            let cost = blocks_request_cost(hashes.len());
+            let cost = blocks_request_cost(hashes.len(), peer.local);
             peer.quotas.chain.try_acquire(now, cost)
         }
         Request::BlockTransactions(_) => peer.quotas.block_transactions.try_acquire(now, 1),
@@ -360,5 +360,8 @@ mod tests {
         });
         let admitted = (0..10_000).take_while(|_| admit(peer, Duration::ZERO, &request));
         assert_eq!(admitted.count(), 1_008, "64 MiB at 65 KiB each");
+        peer.local = true;
+        let admitted = (0..100_000).take_while(|_| admit(peer, Duration::from_secs(10), &request));
+        assert_eq!(admitted.count(), 65_536, "64 MiB at 1 KiB each");
     }
 }

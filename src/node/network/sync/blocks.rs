@@ -131,7 +131,7 @@ impl Sync {
         if hashes.is_empty()
             || !peer
                 .quota
-                .try_acquire(now, blocks_request_cost(hashes.len()))
+                .try_acquire(now, blocks_request_cost(hashes.len(), peer.is_unmetered))
         {
             return;
         }
@@ -179,6 +179,7 @@ impl Sync {
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
         };
+        peer.is_unmetered = response.is_unmetered;
         if !response.is_unmetered {
             peer.quota.charge(cost as u64);
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quarry_core::primitives::{Block, BlockHash, Encode};
+use quarry_core::primitives::{Block, BlockHash, CoinHasher, Encode};
 
 use super::constants::retry_after;
 use super::types::PeerKey;
@@ -133,7 +133,7 @@ pub(crate) struct Reconstructing {
 #[derive(Debug)]
 pub(super) struct Downloads {
     wanted: BTreeMap<u32, Wanted>,
-    heights: HashMap<BlockHash, u32>,
+    heights: HashMap<BlockHash, u32, CoinHasher>,
     /// Blocks that left the window while they were requested, because the sync target changed. If it
     /// changes back, they are not downloaded again. Holds the blocks of one response at most.
     detached: HashMap<BlockHash, Wanted>,
@@ -146,7 +146,7 @@ impl Default for Downloads {
     fn default() -> Self {
         Self {
             wanted: BTreeMap::new(),
-            heights: HashMap::new(),
+            heights: HashMap::default(),
             detached: HashMap::new(),
             reconstructions: Vec::new(),
             average: INITIAL_BLOCK_SIZE,
@@ -193,7 +193,7 @@ impl Downloads {
 
     /// Replaces the set of missing blocks, keeping the state of those that remain.
     pub(super) fn set_missing(&mut self, missing: &[(u32, BlockHash)]) {
-        let keep: HashMap<BlockHash, u32> = missing
+        let keep: HashMap<BlockHash, u32, CoinHasher> = missing
             .iter()
             .map(|(height, hash)| (*hash, *height))
             .collect();

@@ -23,8 +23,8 @@ const MAX_FORCED_HEADER_DOWNLOADS: usize = 8;
 const MAX_UNCONNECTED: u32 = 3;
 
 /// Header download pauses while the sync target is this far ahead of the tip, so that a chain with
-/// withheld blocks cannot grow in memory without bound.
-const MAX_AHEAD: u32 = 100_000;
+/// withheld blocks cannot grow in memory without bound. It is several download windows.
+const MAX_AHEAD: u32 = 10_000;
 
 const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
 

@@ -149,6 +149,8 @@ pub(super) struct Peer {
     pub(super) block_requests: usize,
     /// Limits our downloads to 80% of the peer's serving quota.
     pub(super) quota: TokenBucket,
+    /// Whether the peer's last blocks response was unmetered.
+    pub(super) is_unmetered: bool,
 }
 
 impl Peer {
@@ -181,6 +183,7 @@ impl Peer {
             request_bytes: INITIAL_REQUEST_BYTES,
             block_requests: 0,
             quota: limits::chain_quota().with_margin(),
+            is_unmetered: false,
         }
     }
 

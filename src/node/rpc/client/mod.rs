@@ -12,7 +12,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use ureq::http::StatusCode;
 use zeroize::Zeroizing;
 
@@ -270,13 +270,33 @@ impl Client {
         T::deserialize(result).map_err(|error| self.bad_response(format!("{method}: {error}")))
     }
 
+    /// Like [`get`](Self::get), for one call with each of `params`, in a single request.
+    #[doc(hidden)]
+    pub fn get_each<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: impl Iterator<Item = Value>,
+    ) -> Result<Vec<T>, ClientError> {
+        let requests = params.map(|params| request(method, params)).collect();
+        let replies: Vec<_> = self.exchange(&requests, None)?;
+        let parse = |reply| self.parse(method, &self.result_of(reply)?);
+        replies.into_iter().map(parse).collect()
+    }
+
     fn post(
         &self,
         method: &str,
         params: Value,
         limit: Option<Duration>,
     ) -> Result<Value, ClientError> {
-        let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
+        self.result_of(self.exchange(&request(method, params), limit)?)
+    }
+
+    fn exchange<T: DeserializeOwned>(
+        &self,
+        request: &Value,
+        limit: Option<Duration>,
+    ) -> Result<T, ClientError> {
         let sent = self
             .agent
             .post(format!("http://{}{}", self.address(), self.path))
@@ -300,10 +320,13 @@ impl Client {
             .limit(MAX_RESPONSE_BYTES)
             .read_to_string();
         let body = body.map_err(|error| self.failure(error))?;
-        let Ok(Value::Object(mut reply)) = serde_json::from_str(&body) else {
+        serde_json::from_str(&body).map_err(|_| {
             let text: String = body.trim().chars().take(200).collect();
-            return Err(self.bad_response(format!("HTTP {status}: {text}")));
-        };
+            self.bad_response(format!("HTTP {status}: {text}"))
+        })
+    }
+
+    fn result_of(&self, mut reply: Map<String, Value>) -> Result<Value, ClientError> {
         match reply.remove("error") {
             None | Some(Value::Null) => reply
                 .remove("result")
@@ -377,4 +400,8 @@ fn rpc_error(error: &Value) -> RpcError {
         number.unwrap_or(code::MISC_ERROR),
         message.map_or_else(|| error.to_string(), str::to_owned),
     )
+}
+
+fn request(method: &str, params: Value) -> Value {
+    json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params })
 }
