@@ -266,7 +266,12 @@ bench-sync: #- Time initial block download from one peer; QUARRY_BITCOIND adds B
 	@deploy/setup
 	QUARRY_BENCH="$(or $(QUARRY_BENCH),sync long-sync)" $(CARGO) bench --profile release --locked --bench import
 
-bench-long-chain: #- Measure a node that has mined BLOCKS ("300000 3150000") blocks, then sync and import; QUARRY_BITCOIND adds Bitcoin Core
+bench-long-life: #- Join a year of blocks, move a wallet and restart beside forks; ARGS="--part join" selects parts, QUARRY_BEFORE adds an older binary
+	@deploy/setup
+	$(CARGO) build --release --locked
+	python3 -B benches/long_chain/life.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
+
+bench-long-chain: bench-long-life #- The same, then measure a node that has mined BLOCKS ("300000 3150000") blocks, then sync and import; QUARRY_BITCOIND adds Bitcoin Core
 	@deploy/setup
 	$(CARGO) build --release --locked
 	python3 -B benches/long_chain/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(BLOCKS)

@@ -2,8 +2,8 @@
 
 import hashlib
 import itertools
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
 from pathlib import Path
 
 GENESIS = "0f9188f13cb7b2c71f2a335e3a4fc328bf5beb436012afca590b1a11466e2206"
@@ -31,6 +31,8 @@ class Miner:
 
     script: bytes
     halving_interval: int
+    # Distinguishes the blocks of miners who share a script.
+    tag: int = field(default=0, kw_only=True)
 
     def subsidy(self, height: int) -> int:
         return 50 * COIN >> height // self.halving_interval
@@ -38,7 +40,7 @@ class Miner:
     def coinbase(self, height: int) -> bytes:
         # BIP34 wants the shortest push: OP_1 to OP_16, or a number with room for its sign.
         push = with_length(height.to_bytes((height.bit_length() + 8) // 8, "little"))
-        script_sig = (push if height > 16 else bytes([0x50 + height])) + b"\x00"
+        script_sig = (push if height > 16 else bytes([0x50 + height])) + bytes([self.tag])
         only_input = bytes(32) + u32(0xFFFFFFFF) + with_length(script_sig) + u32(0xFFFFFFFF)
         only_output = self.subsidy(height).to_bytes(8, "little") + with_length(self.script)
         return u32(1) + b"\x01" + only_input + b"\x01" + only_output + u32(0)
@@ -55,8 +57,17 @@ class Miner:
                     yield fixed + u32(nonce) + b"\x01" + coinbase
                     break
 
-    def write(self, path: Path, magic: bytes, count: int) -> None:
-        """Writes a block file, as `import-blocks` and Bitcoin Core's `-loadblock` read it."""
-        with path.open("wb") as file:
-            for block in self.blocks(GENESIS, range(1, count + 1)):
-                file.write(magic + u32(len(block)) + block)
+    def chain(self, length: int, stale: int) -> Iterator[bytes]:
+        """A chain from the genesis block, in which `stale` blocks are followed by a sibling."""
+        rival = Miner(self.script, self.halving_interval, tag=1)
+        for height, block in enumerate(self.blocks(GENESIS, range(1, length + 1)), 1):
+            yield block
+            if height * stale % length < stale:
+                yield from rival.blocks(block[4:36][::-1].hex(), range(height, height + 1))
+
+
+def write(path: Path, magic: bytes, blocks: Iterable[bytes]) -> None:
+    """Writes a block file, as `import-blocks` and Bitcoin Core's `-loadblock` read it."""
+    with path.open("wb") as file:
+        for block in blocks:
+            file.write(magic + u32(len(block)) + block)

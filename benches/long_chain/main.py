@@ -10,88 +10,30 @@ import json
 import os
 import shutil
 import statistics
-import subprocess
 import tempfile
 import time
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
 from decimal import Decimal
 from pathlib import Path
 
-from blocks import COIN, Miner
+from blocks import COIN, GENESIS, Miner, write
+from datadir import HALVING_INTERVAL, OTHER_SCRIPT, Quarry, check_balance, report, timed
 from nodes import Node, running
 
-HALVING_INTERVAL = 210_000
 REORG_DEPTH = 30_000
 RUNS = 5
 OTHER_ADDRESS = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn"
-OTHER_SCRIPT = bytes.fromhex("76a914" + "22" * 20 + "88ac")
 
 
-class Quarry:
-    """A data directory on the network `long`."""
-
-    def __init__(self, binary: str, path: Path) -> None:
-        self.path = path
-        self.command = [binary, "--datadir", str(path), "--log-level", "error"]
-        spec = self.run("--chain", "regtest", "chain", "show").replace('"regtest"', '"long"')
-        spec = spec.replace("halving_interval = 150", f"halving_interval = {HALVING_INTERVAL}")
-        (path / "network.toml").write_text(spec)
-
-    def run(self, *words: str) -> str:
-        return subprocess.check_output([*self.command, *words], text=True)
-
-    def up(self) -> AbstractContextManager[Node]:
-        flags = ["--no-mine", "--no-mdns", "--listen=127.0.0.1:0", "--explorer-listen=127.0.0.1:0"]
-        cookie = self.path / "long/.cookie"
-        return running([*self.command, "up", *flags], "--rpc-listen=127.0.0.1:", cookie)
-
-    def time(self, condition: str, *words: str) -> None:
+def time_commands(quarry: Quarry, condition: str) -> None:
+    # Only the oldest rewards can pay this amount, and the reorg keeps them.
+    for words in [["get-balance"], ["send", "--to", OTHER_ADDRESS, "--amount", "120"]]:
         times = []
         for _ in range(RUNS):
             start = time.monotonic()
-            self.run(*words)
+            quarry.run(*words)
             times.append(time.monotonic() - start)
         result = f"{statistics.median(times):.3f} s, at most {max(times):.3f} s"
         report(f"{words[0]} {condition}", result)
-
-    def time_commands(self, condition: str) -> None:
-        self.time(condition, "get-balance")
-        # Only the oldest rewards can pay this, and the reorg keeps them.
-        self.time(condition, "send", "--to", OTHER_ADDRESS, "--amount", "120")
-
-    def disk(self, pattern: str) -> str:
-        return f"{sum(file.stat().st_size for file in self.path.glob(pattern)) >> 20} MiB"
-
-
-def report(what: str, result: str) -> None:
-    print(f"  {what:<52}{result}", flush=True)
-
-
-@contextmanager
-def timed(what: str) -> Iterator[None]:
-    start = time.monotonic()
-    yield
-    report(what, f"{time.monotonic() - start:.2f} s")
-
-
-def check_balance(node: Node, expected: int) -> None:
-    found = sum(node.call("getbalances")["mine"].values()) * COIN
-    if found != expected:
-        raise SystemExit(f"the wallet has {found} satoshis, not {expected}")
-
-
-def import_chain(quarry: Quarry, length: int) -> Miner:
-    address = json.loads(quarry.run("--json", "create-wallet"))["address"]
-    with quarry.up() as node:
-        script = node.call("validateaddress", address)["scriptPubKey"]
-    miner, file = Miner(bytes.fromhex(script), HALVING_INTERVAL), quarry.path / "blocks.dat"
-    # An exported file starts with the network's magic bytes.
-    quarry.run("export-blocks", str(file))
-    miner.write(file, file.read_bytes()[:4], length)
-    with timed("import"):
-        quarry.run("import-blocks", str(file))
-    return miner
 
 
 def measure_without_node(original: Quarry, balance: int) -> None:
@@ -103,11 +45,12 @@ def measure_without_node(original: Quarry, balance: int) -> None:
             result = json.loads(quarry.run("--json", "get-balance"), parse_float=Decimal)
         if (found := result["balance"] * COIN) != balance:
             raise SystemExit(f"without a node, the wallet has {found} satoshis, not {balance}")
-        quarry.time_commands("without a node")
+        time_commands(quarry, "without a node")
 
 
 def measure(quarry: Quarry, length: int) -> None:
-    miner = import_chain(quarry, length)
+    miner = quarry.create_wallet()
+    quarry.import_blocks("import", miner.blocks(GENESIS, range(1, length + 1)))
     balance = sum(map(miner.subsidy, range(1, length + 1)))
     measure_without_node(quarry, balance)
     wallet = quarry.path / "wallet.json"
@@ -126,7 +69,7 @@ def measure(quarry: Quarry, length: int) -> None:
     with quarry.up() as node:
         check_balance(node, balance)
         report("from a restart until the wallet answers", f"{time.monotonic() - start:.2f} s")
-        quarry.time_commands("with a node")
+        time_commands(quarry, "with a node")
         read_headers(node, length)
         report("peak memory with the wallet", node.peak())
         lost = sum(map(miner.subsidy, range(length - REORG_DEPTH + 1, length + 1)))
@@ -159,7 +102,8 @@ def reorg(node: Node, length: int) -> None:
 
 def measure_core(binary: str, path: Path, length: int) -> None:
     file, cookie = path / "regtest.dat", path / "regtest/.cookie"
-    Miner(OTHER_SCRIPT, 150).write(file, bytes.fromhex("fabfb5da"), length)
+    blocks = Miner(OTHER_SCRIPT, 150).blocks(GENESIS, range(1, length + 1))
+    write(file, bytes.fromhex("fabfb5da"), blocks)
     command = [binary, "-regtest", f"-datadir={path}", "-listen=0", "-connect=0", "-dnsseed=0"]
     command += ["-checkblockindex=0", "-checkmempool=0"]
     with running([*command, f"-loadblock={file}"], "-rpcport=", cookie) as node:

@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from decimal import Decimal
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 TIME_LIMIT = 3600
 
@@ -41,27 +41,32 @@ class Node:
     def call(self, method: str, *params: object) -> Any:
         return self.batch(method, [list(params)])[0]
 
-    def wait(self, is_done: Callable[[], bool]) -> None:
+    def wait(self, is_done: Callable[[], bool], pause: float = 0.01) -> None:
         deadline = time.monotonic() + TIME_LIMIT
         while self.process.poll() is None and time.monotonic() < deadline:
             with suppress(OSError):
                 if is_done():
                     return
-            time.sleep(0.01)
+            time.sleep(pause)
         raise SystemExit(f"the node has stopped or does not answer: {self.process.args!r}")
+
+    def statistic(self, file: str, name: str) -> int:
+        text = Path(f"/proc/{self.process.pid}/{file}").read_text()
+        return int(text.split(f"\n{name}:")[1].split()[0])
 
     def peak(self) -> str:
         """The most resident memory that the process has had."""
-        status = Path(f"/proc/{self.process.pid}/status").read_text()
-        return f"{int(status.split('VmHWM:')[1].split()[0]) / 1024:.1f} MiB"
+        return f"{self.statistic('status', 'VmHWM') / 1024:.1f} MiB"
 
 
 @contextmanager
-def running(command: list[str], port_flag: str, cookie: Path) -> Iterator[Node]:
+def running(
+    command: list[str], port_flag: str, cookie: Path, log: IO[bytes] | None = None
+) -> Iterator[Node]:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
-    null = subprocess.DEVNULL
-    with subprocess.Popen([*command, f"{port_flag}{port}"], stdin=null, stdout=null) as process:
+    null, command = subprocess.DEVNULL, [*command, f"{port_flag}{port}"]
+    with subprocess.Popen(command, stdin=null, stdout=log or null, stderr=log) as process:
         try:
             node = Node(process, port, cookie)
             node.wait(lambda: node.call("getblockcount") >= 0)

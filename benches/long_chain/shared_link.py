@@ -14,7 +14,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from blocks import Miner, u32, with_length
+from blocks import GENESIS, Miner, u32, with_length, write
 from nodes import Node, running
 
 SCRIPT = bytes.fromhex("76a914" + "00" * 20 + "88ac")
@@ -92,7 +92,8 @@ def measure(quarry: list[str], case: str) -> None:
     rate, count, padding = CASES[case]
     with ExitStack() as stack:
         root = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        PaddingMiner(SCRIPT, 150, padding).write(root / "blocks", bytes.fromhex("fabfb5da"), count)
+        blocks = PaddingMiner(SCRIPT, 150, padding).blocks(GENESIS, range(1, count + 1))
+        write(root / "blocks", bytes.fromhex("fabfb5da"), blocks)
         run(*quarry, "--datadir", str(root / "chain"), "import-blocks", str(root / "blocks"))
         peers = []
         for index in range(8):
