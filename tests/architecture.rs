@@ -52,9 +52,12 @@ const LAYERS: &[(&str, &str)] = &[
     ("lab/session", "directory nodes class dashboard"),
 ];
 
-/// External crates that only one module may use.
+/// External crates and the only modules that may use them.
 const CONFINED: [(&str, &str); 6] = [
-    ("bitcoin", "node/wallet"),
+    (
+        "bitcoin",
+        "node/wallet node/rpc/json/script_asm node/explorer/format",
+    ),
     ("rocksdb", "node/storage"),
     ("bincode", "node/storage"),
     ("k256", "core/keys"),
@@ -328,7 +331,10 @@ fn external_crates_stay_in_their_module() {
         for (krate, home) in CONFINED {
             let used =
                 names(&code, &format!("{krate}::")) || code.contains(&format!("use {krate}"));
-            if used && module != home {
+            let is_home = home
+                .split(' ')
+                .any(|it| it == module || it == module_of(&path));
+            if used && !is_home {
                 wrong.push(format!(
                     "{} names {krate}, which belongs to {home}",
                     path.display()

@@ -47,6 +47,11 @@ pub(super) fn readable(bytes: &[u8]) -> String {
     shown.collect()
 }
 
+/// Disassembles any bytes in Esplora's notation, which names every push.
+pub(super) fn asm(script: &[u8]) -> String {
+    bitcoin::Script::from_bytes(script).to_asm_string()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

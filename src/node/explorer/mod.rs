@@ -14,11 +14,11 @@
 //! | `index` | the index of spends, script hashes and address totals, built on demand |
 //! | `mempool_log` | what the mempool's events add to its own indexes |
 //! | `regtest` | the tools and the well-known addresses of a development chain |
-//! | `spent`, `script` | the outputs that a transaction spends; script disassembly |
+//! | `spent` | the outputs that a transaction spends |
 //! | `health` | `/healthy` and `/ready` |
 //! | `metrics`, `counters` | `/metrics` and the event counters behind it |
 //! | `events` | `/events`, the node's event stream |
-//! | `format` | formatting of times, numbers and untrusted bytes |
+//! | `format` | formatting of times, numbers, scripts and untrusted bytes |
 //! | `compat` | [`serve`] and its configuration |
 
 mod access;
@@ -34,7 +34,6 @@ mod mempool_log;
 mod metrics;
 mod pages;
 mod regtest;
-mod script;
 mod server;
 mod site;
 mod spent;

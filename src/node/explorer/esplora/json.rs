@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::ApiResult;
 use crate::chain::HeaderInfo;
-use crate::explorer::script::asm;
+use crate::explorer::format::asm;
 use crate::explorer::spent::fee;
 
 /// Weight units per byte; no transaction has a witness (BIP141).
