@@ -181,6 +181,28 @@ impl ChainReader {
         self.shared.block_index().active_at(height)
     }
 
+    /// Reads the height, hash and timestamp of the active chain's blocks at `heights`, which must
+    /// ascend. For many blocks, this is much faster than a lookup by hash for each.
+    pub(crate) fn block_times(
+        &self,
+        heights: &[u32],
+    ) -> Result<Vec<(u32, BlockHash, u32)>, StorageError> {
+        /// Stepping over more headers than this costs more than a new seek.
+        const MAX_GAP: u32 = 32;
+        let mut blocks = Vec::new();
+        for run in heights.chunk_by(|low, high| high - low <= MAX_GAP) {
+            for header in self.store().headers_at(run[0]..run[run.len() - 1] + 1) {
+                let header = header?;
+                if run.binary_search(&header.height).is_ok()
+                    && self.hash_at(header.height) == Some(header.hash)
+                {
+                    blocks.push((header.height, header.hash, header.time));
+                }
+            }
+        }
+        Ok(blocks)
+    }
+
     /// The ancestor of a known header at `height`, or `None` if `height` is above the header.
     pub fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
         self.shared.block_index().ancestor(hash, height)
