@@ -77,8 +77,10 @@ pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result
 pub(super) fn spendable(reader: &ChainReader, hash: &PubkeyHash) -> io::Result<Amount> {
     let (tip, maturity) = (reader.tip().height, reader.spec().coinbase_maturity);
     let is_mature = |coin: &Coin| !coin.is_coinbase || tip.saturating_sub(coin.height) >= maturity;
-    let coins = reader.address_coins(hash).map_err(io::Error::other)?;
-    let coins = coins.into_iter().map(|(_, coin)| coin).filter(is_mature);
-    let total = Amount::checked_sum(coins.map(|coin| coin.value));
+    let total = itertools::process_results(reader.each_address_coin(hash), |coins| {
+        let coins = coins.map(|(_, coin)| coin).filter(is_mature);
+        Amount::checked_sum(coins.map(|coin| coin.value))
+    });
+    let total = total.map_err(io::Error::other)?;
     total.ok_or_else(|| io::Error::other("an address holds more than the supply"))
 }

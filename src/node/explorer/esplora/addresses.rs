@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::{Path, Query, State};
+use itertools::Itertools;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{PubkeyHash, Transaction, TxOut, Txid, coins_of};
 use serde::{Deserialize, Serialize};
@@ -269,14 +270,15 @@ fn unspent(view: &View<'_>, owner: PubkeyHash) -> Result<Vec<Utxo>, RequestError
     let unconfirmed = in_mempool(view, owner)?;
     let inputs = unconfirmed.iter().flat_map(|(_, tx)| &tx.inputs);
     let spent: HashSet<_> = inputs.map(|input| input.previous_output).collect();
-    let mined = reader
-        .address_coins(&owner)?
-        .into_iter()
-        .map(|(outpoint, coin)| {
-            let block = reader.hash_at(coin.height);
-            let status = Status::of(block.and_then(|hash| reader.header_info(&hash)));
-            (outpoint, coin, status)
-        });
+    let mined = reader.address_coins(&owner)?;
+    let heights = mined.iter().map(|(_, coin)| coin.height);
+    let blocks = reader.block_times(&heights.sorted_unstable().collect_vec())?;
+    // A block is missing only after a reorg, for which the request is repeated.
+    let mined = mined.into_iter().filter_map(|(outpoint, coin)| {
+        let index = blocks.binary_search_by_key(&coin.height, |(height, ..)| *height);
+        let (height, hash, time) = blocks[index.ok()?];
+        Some((outpoint, coin, Status::confirmed(height, hash, time)))
+    });
     let pending = unconfirmed
         .iter()
         .flat_map(|(txid, tx)| coins_of(tx, *txid, 0, false))

@@ -47,12 +47,22 @@ impl Status {
 
     /// Returns the status of a transaction in `block`, or in no block.
     pub(super) fn of(block: Option<HeaderInfo>) -> Self {
+        block.map_or(Self::UNCONFIRMED, |info| {
+            Self::confirmed(info.height, info.hash, info.header.time)
+        })
+    }
+
+    pub(super) const fn confirmed(
+        block_height: u32,
+        block_hash: BlockHash,
+        block_time: u32,
+    ) -> Self {
         Self {
-            confirmed: block.is_some(),
-            block: block.map(|info| Confirmation {
-                block_height: info.height,
-                block_hash: info.hash,
-                block_time: info.header.time,
+            confirmed: true,
+            block: Some(Confirmation {
+                block_height,
+                block_hash,
+                block_time,
             }),
         }
     }

@@ -11,7 +11,7 @@ use super::ApiResult;
 use super::json::json;
 use crate::explorer::error::RequestError;
 use crate::explorer::site::Site;
-use crate::mempool::{EntryInfo, FeeRate, MempoolInfo};
+use crate::mempool::{FeeRate, MempoolInfo};
 
 /// A bar of the fee histogram ends at the first change of fee rate after this many bytes.
 const BAR_BYTES: u64 = 50_000;
@@ -32,17 +32,18 @@ fn per_byte(rate: u64) -> f64 {
 pub(super) async fn summary(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
         loaded(site)?;
-        let entries = site.context.mempool.entries_blocking();
-        let rate = |entry: &EntryInfo| FeeRate::new(entry.fee.units().into(), entry.size);
-        let rates = entries
-            .iter()
-            .map(|entry| (rate(entry).per_kilobyte(), entry.size));
-        json(json!({
-            "count": entries.len(),
-            "vsize": entries.iter().map(|entry| entry.size).sum::<u64>(),
-            "total_fee": entries.iter().map(|entry| entry.fee.units()).sum::<u64>(),
-            "fee_histogram": histogram(rates),
-        }))
+        let summary = site.context.mempool.query_blocking(|pool| {
+            let (mut bytes, mut fees) = (0, 0);
+            let entries = pool.ids().filter_map(|txid| pool.entry(&txid));
+            let bars = histogram(entries.map(|entry| {
+                bytes += entry.size;
+                fees += entry.fee.units();
+                let rate = FeeRate::new(entry.fee.units().into(), entry.size);
+                (rate.per_kilobyte(), entry.size)
+            }));
+            json!({ "count": pool.len(), "vsize": bytes, "total_fee": fees, "fee_histogram": bars })
+        });
+        json(summary.ok_or_else(|| RequestError::unavailable("The node is stopping"))?)
     })
     .await
 }

@@ -156,6 +156,41 @@ fn script_hash_that_only_the_mempool_pays_is_found() {
 }
 
 #[test]
+fn utxos_name_their_active_blocks_across_gaps_and_stale_siblings() {
+    let site = Site::new();
+    let mut parent = site.mine(&[]);
+    for height in 2..=40 {
+        let tx = pay(1, &[coinbase_coin(&parent)], &[(2, COIN), (2, COIN)]);
+        let paid = [2, 4, 40].contains(&height).then_some(&tx);
+        let block = site.mine(paid.as_slice());
+        site.mine_on(parent.hash(), &[], 1);
+        parent = block;
+    }
+    let utxos = site.api(&format!("/address/{}/utxo", address_of(2)));
+    assert_eq!(txids(&utxos).len(), 6);
+    for (index, txid) in txids(&utxos).iter().enumerate() {
+        assert_eq!(
+            utxos[index]["status"],
+            site.api(&format!("/tx/{txid}/status"))
+        );
+    }
+}
+
+#[test]
+fn mempool_summary_adds_up_transactions_of_one_fee_rate() {
+    let site = Site::new();
+    let coins = [(); 8].map(|()| coinbase_coin(&site.mine(&[])));
+    let paid = coins.map(|coin| pay(1, &[coin], &[(2, 50 * COIN - 500)]));
+    paid.iter().for_each(|tx| site.submit(tx));
+    let bytes: usize = paid.iter().map(Encode::encoded_len).sum();
+    let summary = site.api("/mempool");
+    assert_eq!(summary["count"], 8);
+    assert_eq!(summary["total_fee"], 4_000);
+    assert_eq!(summary["vsize"], bytes);
+    assert_eq!(summary["fee_histogram"][0][1], bytes);
+}
+
+#[test]
 fn bad_api_requests_get_plain_text_that_names_the_cause() {
     let site = Site::new();
     let hash = site.mine(&[]).hash();

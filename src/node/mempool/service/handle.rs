@@ -202,6 +202,17 @@ fn query_command<A: Send + 'static>(
 }
 
 impl MempoolHandle {
+    /// Runs `query` on the mempool's thread, so that it need not copy what it sums up. Returns
+    /// `None` if that thread has stopped.
+    pub(crate) fn query_blocking<A: Send + 'static>(
+        &self,
+        query: impl FnOnce(&Pool) -> A + Send + 'static,
+    ) -> Option<A> {
+        let (query, response) = query_command(query);
+        self.commands.blocking_send(query).ok()?;
+        response.blocking_recv().ok()
+    }
+
     /// Looks up a transaction without waiting for the mempool thread. The result may be slightly
     /// stale; [`MempoolHandle::get`] is exact.
     #[must_use]

@@ -7,6 +7,7 @@ use std::collections::HashSet;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, LazyLock};
 
+use itertools::Itertools;
 use quarry_core::keys::SecretKey;
 use quarry_core::primitives::{Amount, OutPoint, PubkeyHash, Txid, sha256d};
 
@@ -82,7 +83,12 @@ impl Regtest {
     /// transaction spends are left out, so that it can still confirm.
     fn faucet_coins(&self) -> Result<Vec<FaucetCoin>, RegtestError> {
         let reader = self.chain.reader();
-        let all = reader.address_coins(&faucet_payout()).map_err(database)?;
+        // Once the subsidy has ended, every automatic block adds a coin without value.
+        let all: Vec<_> = reader
+            .each_address_coin(&faucet_payout())
+            .filter_ok(|(_, coin)| coin.value > Amount::ZERO)
+            .try_collect()
+            .map_err(database)?;
         let mut pending = self.mempool.dropped_blocking();
         let unconfirmed = self.mempool.address_transactions_blocking(faucet_payout());
         pending.extend(unconfirmed.into_iter().map(|(_, tx)| tx));

@@ -12,7 +12,9 @@ use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::amount;
 use crate::rpc::json::{core_types, scan_objects};
 use crate::rpc::schema::arguments::Arguments;
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::rpc::schema::method::{
+    Call, Kind, Method, RpcResult, optional, required, wrap_in_place,
+};
 
 pub(crate) static METHODS: &[Method] = &[Method {
     name: "getdescriptoractivity",
@@ -59,7 +61,7 @@ fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
     let mut found = Activity {
         wanted,
         address_version: call.context.spec().address_version,
-        events: Vec::new(),
+        events: String::new(),
     };
     for info in blocks.values() {
         call.check_cancelled()?;
@@ -68,7 +70,8 @@ fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
     if call.args.boolean("include_mempool").unwrap_or(true) {
         in_mempool(call, &mut found)?;
     }
-    Ok(json!({ "activity": found.events }))
+    found.events.pop();
+    call.raw_result(wrap_in_place(r#"{"activity":["#, found.events, "]}"))
 }
 
 /// The requested blocks, deduplicated and keyed by height.
@@ -151,7 +154,8 @@ fn owned(output: &TxOut) -> Option<(Amount, PubkeyHash)> {
 struct Activity {
     wanted: HashSet<PubkeyHash>,
     address_version: u8,
-    events: Vec<Value>,
+    /// JSON objects, each followed by a comma. As `Value`s, they would take ten times the memory.
+    events: String,
 }
 
 impl Activity {
@@ -173,7 +177,7 @@ impl Activity {
         put("prevout_txid", json!(input.previous_output.txid));
         put("prevout_vout", json!(input.previous_output.vout));
         put("prevout_spk", self.script(&owner));
-        self.events.push(Value::Object(event));
+        self.events += &format!("{},", Value::Object(event));
     }
 
     /// Records a receive event for each matching output.
@@ -190,7 +194,7 @@ impl Activity {
             put("txid", json!(txid));
             put("vout", json!(at));
             put("output_spk", self.script(&owner));
-            self.events.push(Value::Object(event));
+            self.events += &format!("{},", Value::Object(event));
         }
     }
 

@@ -99,15 +99,16 @@ fn start(call: &Call<'_>) -> RpcResult {
             confirmations: (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
         });
     }
-    let total = Amount::checked_sum(coins.iter().map(|(_, coin, _)| coin.value));
-    Ok(json!(ScanTxOutSet {
+    let total = Amount::checked_sum(coins.into_iter().map(|(_, coin, _)| coin.value));
+    let result = ScanTxOutSet {
         success: true,
         txouts: count,
         height: tip.height,
         bestblock: tip.hash,
         unspents,
         total_amount: DecimalAmount(total.unwrap_or(Amount::MAX)),
-    }))
+    };
+    call.raw_result(serde_json::to_string(&result).map_err(RpcError::internal)?)
 }
 
 /// The addresses to scan for. Derivation takes about 50 µs, so each is derived once, and its

@@ -1,5 +1,6 @@
 //! Network hash rate estimation from recent blocks.
 
+use itertools::Itertools;
 use serde_json::json;
 
 use crate::chain::ChainReader;
@@ -67,14 +68,13 @@ fn getnetworkhashps(call: &Call<'_>) -> RpcResult {
 /// The work of the `blocks` blocks ending at `height`, divided by the span of their timestamps.
 pub(crate) fn hash_rate(reader: &ChainReader, height: u32, blocks: u32) -> f64 {
     let first = height.saturating_sub(blocks);
-    let infos = (first..=height).filter_map(|height| reader.header_info(&reader.hash_at(height)?));
-    let infos: Vec<_> = infos.collect();
-    let (Some(lowest), Some(highest)) = (infos.first(), infos.last()) else {
+    let info = |height| reader.header_info(&reader.hash_at(height)?);
+    let (Some(lowest), Some(highest)) = (info(first), info(height)) else {
         return 0.0;
     };
-    let times = infos.iter().map(|info| info.header.time);
-    let span = times.clone().max().zip(times.min());
-    let seconds = span.map_or(0, |(latest, earliest)| latest - earliest);
+    let times = (first..=height).filter_map(info).map(|it| it.header.time);
+    let span = times.minmax().into_option();
+    let seconds = span.map_or(0, |(earliest, latest)| latest - earliest);
     let work = highest.chainwork.saturating_sub(lowest.chainwork).to_f64();
     match seconds {
         0 => 0.0,
