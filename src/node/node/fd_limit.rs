@@ -1,15 +1,17 @@
 //! Raises the file descriptor limit (`RLIMIT_NOFILE`) and divides it among the node's servers.
 //!
 //! The node stops if RocksDB cannot open a file, so connections must never exhaust the descriptors.
-//! The database itself is configured to use at most half of them.
+//! The database itself is configured to use at most half of them, and each index reserves its own.
+
+use crate::storage::raise_fd_limit;
 
 /// Desired limit: enough for the database and for every server at its maximum number of
 /// connections.
 const WANTED: u64 = 1024;
 /// Desired limit with the Stratum server, which may have hundreds of clients.
 const WANTED_WITH_MINERS: u64 = 2048;
-/// Descriptors reserved for the database, peers and HTTP servers. Stratum may use the rest.
-const RESERVED: u64 = 640;
+/// Descriptors reserved for the databases, peers and HTTP servers. Stratum may use the rest.
+const RESERVED: u64 = 704;
 /// Minimum limit: enough for the database, the peers and a few clients.
 const MINIMUM: u64 = 192;
 
@@ -20,33 +22,6 @@ const MINIMUM: u64 = 192;
 )]
 pub struct TooFewFiles {
     limit: u64,
-}
-
-/// Raises the soft limit to `wanted`, or to the hard limit if that is lower. Returns the new limit.
-#[cfg(unix)]
-pub fn raise_fd_limit(wanted: u64) -> u64 {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    // `None` means unlimited.
-    let Some(current) = current else {
-        return wanted;
-    };
-    let wanted = maximum.map_or(wanted, |maximum| maximum.min(wanted));
-    let raised = Rlimit {
-        current: Some(wanted),
-        maximum,
-    };
-    if current < wanted && setrlimit(Resource::Nofile, raised).is_ok() {
-        wanted
-    } else {
-        current
-    }
-}
-
-/// Other platforms have no such limit.
-#[cfg(not(unix))]
-pub fn raise_fd_limit(wanted: u64) -> u64 {
-    wanted
 }
 
 /// The file descriptor limit of this process.
@@ -101,7 +76,7 @@ mod tests {
         let least = FdLimit::check(MINIMUM).unwrap();
         assert_eq!((least.connections(), least.miners()), (24, 24));
         let common = FdLimit::check(1024).unwrap();
-        assert_eq!((common.connections(), common.miners()), (128, 384));
+        assert_eq!((common.connections(), common.miners()), (128, 320));
         assert_eq!(FdLimit::check(u64::MAX).unwrap().connections() % 2, 1);
         let message = FdLimit::check(16).unwrap_err().to_string();
         assert!(

@@ -43,6 +43,7 @@ mod start;
 mod tasks;
 mod telemetry;
 
+pub use crate::storage::raise_fd_limit;
 pub use crate::wallet_service::{Payment, PaymentKind};
 pub use activity::{Activity, ActivityWatch, PaymentState, Reorg};
 pub use block_file::{BlockFileError, BlockFileReader, write_record};
@@ -67,7 +68,6 @@ pub use doctor::{DATADIR_FACT, DoctorReport, examine};
 pub use doctor::{Level, shell_word};
 pub use event_logger::Notice;
 pub use fd_limit::TooFewFiles;
-pub use fd_limit::raise_fd_limit;
 pub use handover::Handover;
 pub use running::{NodeError, NodeStatus, NodeView, RunningNode};
 pub use signals::stop_on_signals;

@@ -8,6 +8,7 @@ use quarry_core::primitives::{DecodeError, Reader};
 use rocksdb::{DB, ErrorKind, IteratorMode, Options, ReadOptions, WriteBatch};
 
 use super::checksum;
+use super::descriptors::Reservation;
 use super::error::StorageError;
 
 /// The name of the database in checksums and error messages.
@@ -17,15 +18,23 @@ const IDENTITY: &[u8] = b"v";
 pub(super) struct DerivedDb {
     db: DB,
     is_corrupt: AtomicBool,
+    _descriptors: Reservation,
 }
 
 impl DerivedDb {
     /// Opens or creates a database. Fails if it was created with another `identity`.
     pub fn open(path: &Path, options: &Options, identity: &[u8]) -> Result<Self, StorageError> {
-        let db = DB::open(options, path).map_err(|error| StorageError::from_open(error, path))?;
+        let descriptors = Reservation::acquire().map_err(|source| StorageError::Io {
+            path: path.to_owned(),
+            source,
+        })?;
+        let mut options = options.clone();
+        options.set_max_open_files(descriptors.max_open_files());
+        let db = DB::open(&options, path).map_err(|error| StorageError::from_open(error, path))?;
         let store = Self {
             db,
             is_corrupt: AtomicBool::new(false),
+            _descriptors: descriptors,
         };
         match store.get(IDENTITY, |reader| {
             Ok(reader.take(reader.remaining())? == identity)

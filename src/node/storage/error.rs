@@ -102,7 +102,8 @@ impl StorageError {
 
 /// OS error messages for disk failures, each with its remedy. RocksDB reports the OS error only as
 /// text, so it has to be matched by substring.
-const DISK_FAILURES: [(&str, &str); 4] = [
+const DISK_FAILURES: [(&str, &str); 5] = [
+    ("Too many open files", "; raise `ulimit -n` and restart"),
     (
         "No space left on device",
         "; free some space on this disk and restart: no acknowledged data was lost",
@@ -121,8 +122,8 @@ const DISK_FAILURES: [(&str, &str); 4] = [
     ),
 ];
 
-/// Whether an error message contains an OS disk error (full, over quota, read-only or I/O error).
-/// The database itself may then be intact.
+/// Whether an error message contains an OS disk error (full, over quota, read-only, I/O error or no
+/// file descriptor). The database itself may then be intact.
 pub fn mentions_disk_failure(error: &str) -> bool {
     DISK_FAILURES.iter().any(|(name, _)| error.contains(name))
 }

@@ -33,6 +33,7 @@ mod checksum;
 mod codec;
 mod compat;
 mod derived;
+mod descriptors;
 mod error;
 mod index;
 mod keys;
@@ -48,6 +49,7 @@ pub use batch::Batch;
 #[allow(deprecated)]
 pub use compat::*;
 pub(crate) use derived::DerivedBatch;
+pub use descriptors::raise_fd_limit;
 pub use error::{StorageError, mentions_disk_failure};
 pub(crate) use index::{
     AddressEntry, AddressTotals, HashPart, IndexBatch, IndexStore, IndexedTx, TxPosition,

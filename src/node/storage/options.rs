@@ -174,7 +174,6 @@ pub(super) fn index_options() -> Options {
     let mut options = database_options();
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
-    options.set_max_open_files(max_open_files() / 4);
     options
 }
 
