@@ -6,16 +6,18 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use super::term::stream::STDERR;
+
 /// At this size, the older half of the log is dropped. A miner on `dev` logs that half in four days.
 const MAX_BYTES: u64 = 10 << 20;
 
-/// Returns standard error for the next log line. If it is one of the files `own`, it is first
-/// shortened if necessary. Any other destination is the user's, and is left alone.
-pub(crate) fn stderr(own: &[PathBuf]) -> io::StderrLock<'static> {
+/// Writes a log line to standard error. If that is one of the files `own`, it is first shortened if
+/// necessary. Any other destination is the user's, and is left alone.
+pub(crate) fn write(own: &[PathBuf], line: &str) {
     let stderr = io::stderr().lock();
     // A log that cannot be shortened can still be written.
     let _ = shorten(stderr.as_fd(), own, MAX_BYTES);
-    stderr
+    let _ = STDERR.write(line.as_bytes());
 }
 
 /// Rewrites the file in place, so that open descriptors and `tail -f` keep working.

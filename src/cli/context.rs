@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal};
 use std::path::{self, Path, PathBuf};
+use std::sync::Arc;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
@@ -16,8 +17,9 @@ use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use super::args::{GlobalArgs, UpArgs};
 use super::error::{CliError, CliResult, Context as _};
-use super::term::output::Output;
+use super::term::output::{LogWriter, Output};
 use super::term::passphrase::PassphraseSource;
+use super::term::stream::STDERR;
 
 /// Default log level of commands that do not run a node.
 const QUIET: &str = "warn";
@@ -86,11 +88,22 @@ impl Context {
 
     /// Initializes logging to standard error, for a command that does not run a node.
     pub(crate) fn start_logs(&self) -> CliResult {
-        let level = self.settings.log_level.as_deref().unwrap_or(QUIET);
+        self.log_to(QUIET, io::stderr().is_terminal(), |line| {
+            drop(STDERR.write(line.as_bytes()))
+        })
+    }
+
+    /// Initializes logging. `print` gets each event, with its control characters escaped.
+    pub(crate) fn log_to(
+        &self,
+        default_level: &str,
+        colours: bool,
+        print: impl Fn(&str) + Send + Sync + 'static,
+    ) -> CliResult {
+        let level = self.settings.log_level.as_deref().unwrap_or(default_level);
         let format = self.settings.log_format.unwrap_or_default();
-        let colours = io::stderr().is_terminal();
-        node::init_telemetry(level, format, colours, BoxMakeWriter::new(io::stderr))
-            .or_bad("--log-level")
+        let writer = BoxMakeWriter::new(Arc::new(LogWriter(print)));
+        node::init_telemetry(level, format, colours, writer).or_bad("--log-level")
     }
 
     /// Returns the selected network's subdirectory of the data directory.

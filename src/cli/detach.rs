@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use quarry_core::os::descriptors::Inherited;
 use quarry_core::os::signals::stop_signals;
+use quarry_core::util::input::escape_controls;
 use rustix::process::{Pid, Signal, kill_process, setsid};
 use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 use signal_hook::flag::register_usize;
@@ -142,7 +143,7 @@ impl WaitingCaller {
     /// Prints a line to the caller's standard error.
     pub(crate) fn note(&self, text: &str) {
         // A failure to print the note must not fail the command.
-        let _ = writeln!(&self.errors, "{text}");
+        let _ = writeln!(&self.errors, "{}", escape_controls(text));
     }
 
     /// Sends the summary and lets the caller return. After an error the process must stop, because

@@ -9,12 +9,11 @@ use std::time::Duration;
 use quarry_node::node;
 use tokio::runtime::Builder;
 use tokio_util::sync::CancellationToken;
-use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use super::context::Context;
 use super::error::{CliResult, Context as _};
-use super::term::keyboard;
-use super::term::screen::{LogWriter, Screen};
+use super::term::screen::Screen;
+use super::term::{keyboard, stream};
 
 /// Maximum number of tokio worker threads. Few are needed, because mining and validation have their
 /// own threads.
@@ -59,23 +58,16 @@ pub(crate) fn start_output(context: &Context, is_detached: bool) -> CliResult<Op
     let interactive = !context.out.is_json() && on_terminal && keyboard::is_foreground();
     let screen = interactive.then(|| Arc::new(Screen::default()));
     let colours = !is_detached && io::stderr().is_terminal();
-    let (default_level, writer) = match screen.clone().filter(|_| colours) {
+    stream::never_block();
+    match screen.clone().filter(|_| colours) {
         // On a screen, reorgs get a highlighted line of their own.
-        Some(screen) => (
-            "warn,reorg=off",
-            BoxMakeWriter::new(move || LogWriter::new(Arc::clone(&screen))),
-        ),
+        Some(screen) => context.log_to("warn,reorg=off", colours, move |line| screen.styled(line)),
         None => {
             let own = [context.network().log_file(), context.datadir.lab_log_file()];
-            (
-                "info",
-                BoxMakeWriter::new(move || super::bounded_log::stderr(&own)),
-            )
+            context.log_to("info", colours, move |line| {
+                super::bounded_log::write(&own, line)
+            })
         }
-    };
-    let settings = &context.settings;
-    let level = settings.log_level.as_deref().unwrap_or(default_level);
-    let format = settings.log_format.unwrap_or_default();
-    node::init_telemetry(level, format, colours, writer).or_bad("--log-level")?;
+    }?;
     Ok(screen)
 }

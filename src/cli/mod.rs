@@ -60,11 +60,13 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
 /// Reports a command's error, and returns its exit code.
 fn finish(out: Output, result: CliResult) -> u8 {
     term::passphrase::discard_typed_secrets();
-    match result {
+    let status = match result {
         Ok(()) => 0,
         Err(error) => {
             out.error(&error);
             error.exit_status()
         }
-    }
+    };
+    term::stream::finish();
+    status
 }

@@ -31,6 +31,8 @@ mod running;
 #[cfg(target_os = "linux")]
 mod secrets;
 mod send;
+#[cfg(target_os = "linux")]
+mod service;
 mod shell;
 #[cfg(target_os = "linux")]
 #[path = "../shared/skipped.rs"]

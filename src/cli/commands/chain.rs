@@ -1,6 +1,7 @@
 //! The `chain` command.
 
 use itertools::Itertools;
+use quarry_core::consensus::ChainSpec;
 use quarry_core::util::input::clean;
 use serde_json::json;
 
@@ -8,6 +9,7 @@ use super::default_network::{self, local_name};
 use crate::cli::args::ChainCommand;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
+use crate::cli::term::output::escape_json;
 
 pub(super) fn run(context: &Context, command: &ChainCommand) -> CliResult {
     match command {
@@ -63,11 +65,20 @@ fn show(context: &Context) -> CliResult {
             })
         },
         || {
-            let toml = spec.to_toml();
+            let toml = printable_toml(spec.clone());
             format!(
                 "# chain id: {id}\n# genesis block: {genesis}\n# block file magic: {magic}\n{}",
                 toml.trim_end()
             )
         },
     )
+}
+
+/// Writes the genesis message as a JSON string, which is also a TOML string. The `toml` crate leaves
+/// some control characters as they are, and may choose a kind of string that has no escapes.
+fn printable_toml(mut spec: ChainSpec) -> String {
+    let message = json!(std::mem::take(&mut spec.genesis.message));
+    let line = format!("message = {message}");
+    spec.to_toml()
+        .replace(r#"message = """#, &escape_json(&line))
 }

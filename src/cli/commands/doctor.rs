@@ -1,6 +1,5 @@
 //! The `doctor` command.
 
-use quarry_core::util::input::escape_controls;
 use quarry_node::node::{self, DoctorReport, Level, NodeSettings};
 use quarry_node::wallet::wallet_file;
 use serde_json::{Map, Value, json};
@@ -37,7 +36,7 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let verify = quarry_command(&datadir, &chosen, "verify-chain --full");
     out.show(
         || as_json(&report, &verify),
-        || escape_controls(&format_text(&report, &verify)),
+        || format_text(&report, &verify),
     )?;
     if report.is_healthy() {
         Ok(())

@@ -7,3 +7,4 @@ pub(crate) mod passphrase;
 mod phrase_prompt;
 pub(crate) mod progress;
 pub(crate) mod screen;
+pub(crate) mod stream;

@@ -1,13 +1,16 @@
-//! Printing of command results, as text or JSON.
+//! Printing of command results, as text or JSON. Any of it may quote input, so all control
+//! characters are escaped here.
 
+use std::borrow::Cow;
 use std::io::{self, Write};
 
 use quarry_core::primitives::Amount;
-use quarry_core::util::input::escape_controls;
+use quarry_core::util::input::{escape_controls, is_direction_mark};
 use quarry_lab::ERROR_PREFIX;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::stream::{STDERR, STDOUT, Stream};
 use crate::cli::error::{CliError, CliResult};
 
 /// The output mode of a command.
@@ -64,55 +67,85 @@ impl Output {
 
     /// Prints a line to standard output and flushes it.
     pub(crate) fn line(self, text: impl std::fmt::Display) -> CliResult {
-        let mut out = io::stdout().lock();
+        Ok(self.print(&STDOUT, &text.to_string())?)
+    }
+
+    fn print(self, stream: &'static Stream, text: &str) -> io::Result<()> {
+        let safe = match self.json {
+            true => escape_json(text).into_owned(),
+            false => escape_controls(text),
+        };
         // With a single write, a reader such as `head` cannot close the pipe in between.
-        out.write_all(format!("{text}\n").as_bytes())?;
-        Ok(out.flush()?)
+        stream.write((safe + "\n").as_bytes())
     }
 
     /// Prints a value as indented JSON.
     pub(crate) fn json(self, value: &impl Serialize) -> CliResult {
         let text = serde_json::to_string_pretty(value).map_err(CliError::failure)?;
-        self.line(text)
+        Self::new(true).line(text)
     }
 
     /// Prints a supplementary note to standard error, except in JSON mode.
     pub(crate) fn note(self, text: impl std::fmt::Display) {
         if !self.json {
             // A failure to print the note must not fail the command.
-            let _ = writeln!(
-                io::stderr().lock(),
-                "{}",
-                escape_controls(&text.to_string())
-            );
+            let _ = self.print(&STDERR, &text.to_string());
         }
     }
 
     /// Prints a warning to standard error, also with `--json`, whose results it may concern.
     pub(crate) fn warn(self, text: &str) {
-        Self::new(false).note(match self.json {
+        let line = match self.json {
             true => serde_json::json!({ "warning": text }).to_string(),
             false => format!("warning: {text}"),
-        });
+        };
+        let _ = self.print(&STDERR, &line);
     }
 
-    /// Prints the error of a command to standard error. The message may quote any input, so its
-    /// control characters are escaped.
+    /// Prints the error of a command to standard error.
     pub(crate) fn error(self, error: &CliError) {
         let text = error.to_string();
         if text.is_empty() {
             return;
         }
-        let mut out = io::stderr().lock();
-        // A failure to write to standard error cannot be reported anywhere.
-        let _ = if self.json {
-            let object = serde_json::json!({ "error": text });
-            writeln!(out, "{object}")
-        } else if let CliError::Node(_) = error {
-            writeln!(out, "{}", escape_controls(&text))
-        } else {
-            writeln!(out, "{ERROR_PREFIX}{}", escape_controls(&text))
+        let line = match error {
+            _ if self.json => serde_json::json!({ "error": text }).to_string(),
+            CliError::Node(_) => text,
+            _ => format!("{ERROR_PREFIX}{text}"),
         };
+        // A failure to write to standard error cannot be reported anywhere.
+        let _ = self.print(&STDERR, &line);
+    }
+}
+
+/// Escapes the control characters that `serde_json` leaves in strings. The JSON keeps its value.
+pub(crate) fn escape_json(json: &str) -> Cow<'_, str> {
+    if json.is_ascii() && !json.contains('\x7f') {
+        return json.into();
+    }
+    let mut safe = String::with_capacity(json.len());
+    for c in json.chars() {
+        if (c > ' ' && c.is_control()) || is_direction_mark(c) {
+            safe += &format!("\\u{:04x}", u32::from(c));
+        } else {
+            safe.push(c);
+        }
+    }
+    safe.into()
+}
+
+/// Passes log events to a function. `tracing-subscriber` writes each event in one call.
+pub(crate) struct LogWriter<F>(pub(crate) F);
+
+impl<F: Fn(&str)> Write for &LogWriter<F> {
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        // An event in the text format is escaped already.
+        self.0(&escape_json(&String::from_utf8_lossy(event)));
+        Ok(event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
@@ -140,7 +173,8 @@ impl<W: Write> JsonArray<W> {
         self.out
             .write_all(if self.empty { b"\n" } else { b",\n" })?;
         self.empty = false;
-        serde_json::to_writer_pretty(&mut self.out, value).map_err(io::Error::from)
+        let json = serde_json::to_string_pretty(value)?;
+        self.out.write_all(escape_json(&json).as_bytes())
     }
 
     /// Writes the closing bracket and flushes.

@@ -1,13 +1,15 @@
 //! A status area pinned to the bottom of the terminal, with other output scrolling above it.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crossterm::cursor::{MoveToColumn, MoveUp};
 use crossterm::queue;
 use crossterm::terminal::{self, Clear, ClearType};
+use quarry_core::util::input::escape_controls;
 
 use super::keyboard::is_foreground;
+use super::stream::STDOUT;
 
 /// Columns and rows to assume if the terminal does not report its size.
 const DEFAULT_SIZE: (usize, usize) = (80, 24);
@@ -32,8 +34,13 @@ impl Screen {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Prints lines above the status.
+    /// Prints lines above the status, with their control characters escaped.
     pub(crate) fn line(&self, text: &str) {
+        self.styled(&escape_controls(text));
+    }
+
+    /// Like [`Self::line`], for text with colours. The caller escapes any input that it quotes.
+    pub(crate) fn styled(&self, text: &str) {
         // A write error cannot be displayed. The keyboard reader detects a closed terminal.
         let _ = self.status().draw_below(text);
     }
@@ -41,7 +48,7 @@ impl Screen {
     /// Replaces the status, which may have several lines.
     pub(crate) fn set_status(&self, text: String) {
         let mut status = self.status();
-        status.text = Some(text);
+        status.text = Some(escape_controls(&text));
         let _ = status.draw_below("");
     }
 
@@ -66,11 +73,12 @@ impl Screen {
 impl Status {
     /// Erases the status, prints `above` in its place, and redraws the status below it.
     fn draw_below(&mut self, above: &str) -> io::Result<()> {
-        let mut out = io::stdout().lock();
+        let mut out = Vec::new();
         // The last rows of a background job's terminal belong to the shell.
         if !is_foreground() {
             self.height = 0;
-            return above.lines().try_for_each(|line| writeln!(out, "{line}"));
+            above.lines().try_for_each(|line| writeln!(out, "{line}"))?;
+            return STDOUT.write(&out);
         }
         queue!(out, MoveToColumn(0))?;
         // Terminals treat `MoveUp(0)` as `MoveUp(1)`.
@@ -86,7 +94,7 @@ impl Status {
         let shown = shown.unwrap_or_default();
         write!(out, "{}", shown.join("\r\n"))?;
         self.height = u16::try_from(shown.len()).unwrap_or(u16::MAX);
-        out.flush()
+        STDOUT.write(&out)
     }
 }
 
@@ -128,41 +136,6 @@ fn shorten(line: &str, width: usize) -> String {
     let kept: String = line.chars().take(width.saturating_sub(1)).collect();
     let end = kept.rfind(' ').map_or(kept.len(), |space| space + 1);
     format!("{}…", &kept[..end])
-}
-
-/// Buffers one log event and prints it above the status when dropped.
-pub(crate) struct LogWriter {
-    screen: Arc<Screen>,
-    text: Vec<u8>,
-}
-
-impl LogWriter {
-    /// Creates a writer for one log event.
-    pub(crate) const fn new(screen: Arc<Screen>) -> Self {
-        Self {
-            screen,
-            text: Vec::new(),
-        }
-    }
-}
-
-impl Write for LogWriter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.text.extend_from_slice(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl Drop for LogWriter {
-    fn drop(&mut self) {
-        if !self.text.is_empty() {
-            self.screen.line(&String::from_utf8_lossy(&self.text));
-        }
-    }
 }
 
 #[cfg(test)]

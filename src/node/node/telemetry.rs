@@ -6,10 +6,13 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use quarry_core::util::TokenBucket;
+use quarry_core::util::input::escape_controls;
 use quarry_core::util::sync::lock;
 use serde::Deserialize;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::layer::{self, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
@@ -53,6 +56,17 @@ impl<S: Subscriber> Layer<S> for GossipLogLimit {
         let source = (event.metadata().target(), *event.metadata().level());
         source != ("libp2p_gossipsub::protocol", Level::WARN)
             || lock(&self.lines).try_acquire(self.started.elapsed(), 1)
+    }
+}
+
+/// Escapes the control characters of all fields. [`DefaultFields`] does that only for the message.
+struct EscapedFields;
+
+impl<'w> FormatFields<'w> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut out: Writer<'w>, fields: R) -> std::fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        out.write_str(&escape_controls(&text))
     }
 }
 
@@ -161,7 +175,10 @@ pub fn init(
     // Reloading fails only if the subscriber has been dropped, so its error is ignored.
     let (done, replace): (_, Box<dyn Fn(EnvFilter) + Send + Sync>) = match format {
         LogFormat::Text => {
-            let builder = builder.with_target(false).with_filter_reloading();
+            let builder = builder
+                .fmt_fields(EscapedFields)
+                .with_target(false)
+                .with_filter_reloading();
             let handle = builder.reload_handle();
             (
                 builder.finish().with(GossipLogLimit::new()).try_init(),

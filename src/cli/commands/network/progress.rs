@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use quarry_core::util::format;
-use quarry_core::util::input::escape_controls;
 use quarry_lab::experiment::{ExperimentProgress, Progress};
 use quarry_sim::model::config::BackendKind;
 use serde_json::{Value, json};
@@ -73,7 +72,7 @@ impl Display {
     fn print(&self, text: &str) {
         if !self.out.is_json() {
             // A closed standard output must not cost the results of a long run.
-            let _ = self.out.line(escape_controls(text));
+            let _ = self.out.line(text);
         }
     }
 

@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 use std::path::Path;
 use std::thread::available_parallelism;
 
-use quarry_core::util::input::{escape_controls, expand_home};
+use quarry_core::util::input::expand_home;
 use quarry_lab::experiment::{Conclusion, Experiment, Request, Settings, Shard};
 use quarry_lab::nodes::ScenarioLock;
 use quarry_sim::model::config::BackendKind;
@@ -122,7 +122,7 @@ fn conclude(out: Output, conclusion: Conclusion, shard: Option<Shard>) -> CliRes
             json!({ "shard": shard, "status": status, "runs": runs })
         }
     };
-    match out.show(object, || escape_controls(&lines.join("\n"))) {
+    match out.show(object, || lines.join("\n")) {
         // The exit code must show a failed assertion even if nobody reads the output.
         Ok(()) | Err(CliError::PipeClosed) => {}
         Err(error) => return Err(error),

@@ -123,7 +123,7 @@ impl<'a> View<'a> {
                     let text = format!(
                         " REORG  node {node}: {replaced} replaced, the tip is now {tip} at height {height} "
                     );
-                    screen.line(&text.black().on_yellow().bold().to_string());
+                    screen.styled(&text.black().on_yellow().bold().to_string());
                 }
             }
             Event::Partition { groups } => {
@@ -202,9 +202,8 @@ impl<'a> View<'a> {
 
     /// Prints a message above the table, or to standard error.
     fn message(&self, text: &str) {
-        let text = escape_controls(text);
         match self.screen {
-            Some(screen) => screen.line(&text),
+            Some(screen) => screen.line(text),
             None if self.context.out.is_json() => tracing::info!("{text}"),
             None => self.context.out.note(text),
         }
@@ -244,7 +243,7 @@ impl<'a> View<'a> {
                 status.chain,
             ),
             String::new(),
-            format!("{}{share}", dashboard.bold()),
+            format!("{dashboard}{share}"),
             String::new(),
             "Or in another terminal:".to_owned(),
             format!("  {}", self.context.command("network cut")),
@@ -252,7 +251,8 @@ impl<'a> View<'a> {
             format!("  {}", self.context.command(example)),
             String::new(),
         ];
-        screen.line(&lines.join("\n"));
+        let bold = dashboard.as_str().bold().to_string();
+        screen.styled(&escape_controls(&lines.join("\n")).replacen(&dashboard, &bold, 1));
         Ok(())
     }
 

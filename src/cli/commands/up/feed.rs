@@ -35,7 +35,7 @@ pub(super) async fn print(screen: &Screen, mut watch: ActivityWatch, stop: &Canc
         for (topic, line) in describe(&std::mem::take(&mut waiting)) {
             match topic {
                 Topic::Reorg => {
-                    screen.line(&format!("{} {line}", " REORG ".black().on_yellow().bold()))
+                    screen.styled(&format!("{} {line}", " REORG ".black().on_yellow().bold()))
                 }
                 _ => screen.line(&line),
             }

@@ -1,0 +1,176 @@
+//! Standard output and standard error. After [`never_block`], a reader that has stopped, such as a
+//! pager or a terminal after Ctrl-S, does not stop the process.
+//!
+//! A thread does the writing then, because `O_NONBLOCK` would also apply to every other process that
+//! shares the pipe or terminal.
+
+use std::collections::VecDeque;
+use std::io::{self, Write};
+use std::mem::take;
+use std::os::fd::BorrowedFd;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread::Builder;
+use std::time::Duration;
+
+use quarry_core::util::sync::lock;
+use rustix::fs::{FileType, fstat};
+use rustix::stdio::{stderr, stdout};
+
+/// Unread bytes from which on messages are dropped: the log of some thousand mined blocks.
+const MAX_BACKLOG: usize = 1 << 20;
+/// How long an exiting process waits for each reader.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Its timeout is long, because a command must learn that its result could not be written.
+pub(crate) static STDOUT: LazyLock<Stream> =
+    LazyLock::new(|| Stream::new(stdout(), Duration::from_secs(2)));
+/// Its timeout is short, because every thread logs.
+pub(crate) static STDERR: LazyLock<Stream> =
+    LazyLock::new(|| Stream::new(stderr(), Duration::from_millis(20)));
+static MAY_BLOCK: AtomicBool = AtomicBool::new(true);
+
+/// From now on, queues or drops the output that a reader does not accept.
+pub(crate) fn never_block() {
+    MAY_BLOCK.store(false, Ordering::Relaxed);
+}
+
+/// Gives the readers a last chance to read, and undoes [`never_block`].
+pub(crate) fn finish() {
+    for stream in [&STDOUT, &STDERR] {
+        drop(stream.wait_until_written(lock(&stream.backlog), EXIT_TIMEOUT));
+    }
+    MAY_BLOCK.store(true, Ordering::Relaxed);
+}
+
+pub(crate) struct Stream {
+    fd: BorrowedFd<'static>,
+    /// How long a message without a backlog before it is awaited. While the reader keeps up, output
+    /// therefore stays in order with the other stream and with prompts.
+    timeout: Duration,
+    backlog: Mutex<Backlog>,
+    changed: Condvar,
+    has_thread: OnceLock<bool>,
+}
+
+#[derive(Default)]
+struct Backlog {
+    messages: VecDeque<Vec<u8>>,
+    /// Includes the message that is being written.
+    bytes: usize,
+    dropped: u64,
+    error: Option<io::Error>,
+}
+
+impl Stream {
+    fn new(fd: BorrowedFd<'static>, timeout: Duration) -> Self {
+        Self {
+            fd,
+            timeout,
+            backlog: Mutex::default(),
+            changed: Condvar::new(),
+            has_thread: OnceLock::new(),
+        }
+    }
+
+    /// Writes a message without splitting it. The error may be that of an earlier message.
+    pub(crate) fn write(&'static self, message: &[u8]) -> io::Result<()> {
+        let is_file =
+            || fstat(self.fd).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_file());
+        let spawn = || Builder::new().name("output".into()).spawn(|| self.run());
+        if MAY_BLOCK.load(Ordering::Relaxed)
+            || is_file()
+            || !self.has_thread.get_or_init(|| spawn().is_ok())
+        {
+            let _turn = lock(&self.backlog);
+            return Unbuffered(self.fd).write_all(message);
+        }
+        self.enqueue(message)
+    }
+
+    fn enqueue(&self, message: &[u8]) -> io::Result<()> {
+        let mut backlog = lock(&self.backlog);
+        if backlog.bytes >= MAX_BACKLOG {
+            backlog.dropped += 1;
+            return Ok(());
+        }
+        backlog.bytes += message.len();
+        backlog.messages.push_back(message.to_vec());
+        self.changed.notify_all();
+        if backlog.bytes == message.len() {
+            backlog = self.wait_until_written(backlog, self.timeout);
+        }
+        backlog.error.take().map_or(Ok(()), Err)
+    }
+
+    fn wait_until_written<'a>(
+        &self,
+        backlog: MutexGuard<'a, Backlog>,
+        timeout: Duration,
+    ) -> MutexGuard<'a, Backlog> {
+        let waited = self
+            .changed
+            .wait_timeout_while(backlog, timeout, |it| it.bytes > 0);
+        waited.unwrap_or_else(PoisonError::into_inner).0
+    }
+
+    fn run(&self) {
+        loop {
+            let waited = self
+                .changed
+                .wait_while(lock(&self.backlog), |it| it.messages.is_empty());
+            let mut backlog = waited.unwrap_or_else(PoisonError::into_inner);
+            let message = backlog.messages.pop_front().unwrap_or_default();
+            let dropped = (backlog.bytes < MAX_BACKLOG / 2).then(|| take(&mut backlog.dropped));
+            drop(backlog);
+            if let Some(messages @ 1..) = dropped {
+                tracing::warn!(messages, "dropped output that was not read in time");
+            }
+            let written = Unbuffered(self.fd).write_all(&message);
+            let mut backlog = lock(&self.backlog);
+            backlog.bytes -= message.len();
+            backlog.error = written.err();
+            self.changed.notify_all();
+        }
+    }
+}
+
+/// Writes without the locks of `std`, which a blocked thread would hold for ever.
+struct Unbuffered(BorrowedFd<'static>);
+
+impl Write for Unbuffered {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        Ok(rustix::io::write(self.0, bytes)?)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader};
+    use std::os::fd::AsFd;
+
+    use super::*;
+
+    #[test]
+    fn unread_messages_are_bounded_and_arrive_whole_and_in_order() {
+        let (reader, writer) = io::pipe().unwrap();
+        let writer: &io::PipeWriter = Box::leak(Box::new(writer));
+        let stream: &Stream = Box::leak(Box::new(Stream::new(writer.as_fd(), Duration::ZERO)));
+        for number in 0..2_000 {
+            stream
+                .enqueue(format!("{number:01023}\n").as_bytes())
+                .unwrap();
+        }
+        assert_eq!(lock(&stream.backlog).dropped, 2_000 - 1_024);
+        std::thread::spawn(|| stream.run());
+        let mut lines = BufReader::new(reader).lines().map(Result::unwrap);
+        let numbers = lines.by_ref().map(|line| line.parse::<u32>().unwrap());
+        itertools::assert_equal(numbers.take(1_024), 0..1_024);
+        stream.enqueue(b"next\n").unwrap();
+        assert_eq!(lines.next().unwrap(), "next");
+    }
+}
