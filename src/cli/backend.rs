@@ -69,6 +69,7 @@ impl Backend {
                     missing_chain_hint(context)
                 )));
             }
+            super::ownership::check(&context.selected)?;
             match OfflineChain::open(&datadir, &context.spec) {
                 Ok(chain) => {
                     if let Some(hint) = other {

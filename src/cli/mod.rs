@@ -10,6 +10,7 @@
 //! | `backend` | chain queries, over RPC or on the database |
 //! | `wallet_access` | opening, creating and unlocking the wallet file |
 //! | `wallet_client` | the wallet's RPC methods, in a node or in this process |
+//! | `ownership` | rejects root's writes to another user's data directory |
 //! | `interrupts` | signals that wait for a payment's receipt |
 //! | `block_json` | JSON forms of a block |
 //! | `error` | errors and exit codes |
@@ -24,6 +25,7 @@ mod detach;
 mod error;
 mod foreground;
 mod interrupts;
+mod ownership;
 mod published;
 mod term;
 mod wallet_access;

@@ -45,6 +45,7 @@ pub(crate) fn open_or_create(context: &Context) -> CliResult<Wallet> {
     if let Some(wallet) = open_if_any(context)? {
         return Ok(wallet);
     }
+    super::ownership::check(&context.selected)?;
     let passphrase = context.passphrase.given()?;
     let passphrase = passphrase.as_deref().map(String::as_str);
     match Wallet::create(&context.wallet_file, passphrase) {
@@ -109,6 +110,7 @@ pub(crate) fn with_passphrase_hint(error: CliError, passphrase: &str) -> CliErro
 /// Generates an address for the selected network. Only the wallet's first address on a network
 /// needs the passphrase.
 pub(crate) fn new_address(context: &Context, wallet: &mut Wallet) -> CliResult<PubkeyHash> {
+    super::ownership::check(&context.selected)?;
     match wallet.new_address(context.spec.coin_type) {
         Err(WalletError::LockedForNewNetwork { .. }) => {
             unlock(context, wallet)?;

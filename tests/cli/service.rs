@@ -1,4 +1,4 @@
-//! A node among other programs and users: readers of its output, root, and a settings file.
+//! A node among other programs and users: readers of its output, and root.
 
 use std::fs;
 
@@ -6,6 +6,7 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::PubkeyHash;
 
 use super::harness::{has_exited, signal};
+use super::skipped::skipped;
 use super::support::{DataDir, FREE_PORTS, wait_until};
 
 const ADDRESS: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
@@ -72,4 +73,53 @@ fn text_json_toml_and_logs_escape_control_characters() {
         let _node = datadir.up(&["--datadir", inner, "--log-format", format]);
         safe(fs::read_to_string(datadir.file("test.log")).unwrap());
     }
+}
+
+#[test]
+fn root_leaves_no_file_in_the_data_directory_of_another_user() {
+    let datadir = regtest();
+    let chown = |flags: &str| datadir.shell(&format!("chown {flags} 65534 \"$QUARRY_DATADIR\""));
+    if !rustix::process::geteuid().is_root() || chown("").status != 0 {
+        return skipped("another user's data directory", "this needs root");
+    }
+    let run = |line: &str| datadir.shell(&format!("\"$quarry\" {line}"));
+    let rejected = |line: &str| run(line).fails(1, &["sudo -u '#65534'"]);
+    let files_of_root = || datadir.shell("find \"$QUARRY_DATADIR\" -user 0").ok();
+    // As in a container's volume, the data is root's so far.
+    run("mine 1").ok();
+    let mut node = datadir.up(&[]);
+    run("get-balance").ok();
+    chown("-R").ok();
+    for line in [
+        "status",
+        "get-balance",
+        "list-addresses",
+        "wallet phrase",
+        "snapshot list",
+        "doctor",
+    ] {
+        run(line).ok();
+    }
+    rejected("create-wallet");
+    assert_eq!(files_of_root(), "");
+
+    run("stop").ok();
+    node.wait();
+    let report = run("doctor").stdout;
+    assert!(report.contains("sudo chown -R 65534 "), "{report}");
+    chown("-R").ok();
+    let up = format!("up {}", FREE_PORTS.join(" "));
+    for line in [
+        up.as_str(),
+        "status",
+        "mine 1",
+        "reindex",
+        "wallet passphrase",
+        "snapshot restore a",
+        "network-key new",
+    ] {
+        rejected(line);
+    }
+    run("doctor").ok();
+    assert_eq!(files_of_root(), "");
 }

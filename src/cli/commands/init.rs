@@ -20,6 +20,7 @@ use crate::cli::term::progress;
 pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     let out = Output::new(global.json);
     let (datadir, settings) = context::datadir_and_settings(global, NodeSettings::default())?;
+    crate::cli::ownership::check(&datadir)?;
     if let Some(chain) = settings.chain {
         return Err(CliError::Usage(format!(
             "init-blockchain creates a new network, but '{chain}' is selected by --chain, QUARRY_CHAIN or quarry.toml; remove that setting, and name the new network with --name"

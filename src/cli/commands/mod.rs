@@ -29,10 +29,14 @@ mod up;
 mod verify;
 mod wallet;
 
-use crate::cli::args::{Args, Command, LabNodeArgs, NetworkArgs, NetworkCommand, UpArgs};
+use crate::cli::args::{
+    Args, ChainCommand, Command, LabNodeArgs, NetworkArgs, NetworkCommand, NetworkKeyCommand,
+    UpArgs, WalletCommand,
+};
 use crate::cli::context::Context;
 use crate::cli::detach::{self, Caller};
 use crate::cli::error::CliResult;
+use crate::cli::ownership;
 use crate::cli::term::output::Output;
 
 /// Runs the parsed command.
@@ -68,6 +72,9 @@ pub(super) fn run(args: Args) -> CliResult {
         _ => {}
     }
     let mut context = Context::new(&global, own.clone())?;
+    if always_writes(&command) {
+        ownership::check(&context.selected)?;
+    }
     if let Some(invitation) = &own.join {
         let spec = up::join(&context, invitation)?;
         context.switch_to(spec)?;
@@ -90,6 +97,25 @@ pub(super) fn run_lab_node(args: LabNodeArgs) -> CliResult {
 fn with_advice(context: Context, run: impl FnOnce(Context) -> CliResult) -> CliResult {
     let (program, with_wallet) = (context.command(""), context.wallet_command(""));
     run(context).map_err(|error| error.with_advice(&program, &with_wallet))
+}
+
+/// Whether a command writes to the data directory itself. The others check its owner only when they
+/// open the database or add an address, so that root can use a running node.
+const fn always_writes(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Up(_)
+            | Command::Network(NetworkArgs {
+                command: None | Some(NetworkCommand::Attach(_)),
+                ..
+            })
+            | Command::RestoreWallet(_)
+            | Command::CreateWallet(_)
+            | Command::Wallet(WalletCommand::Passphrase { .. })
+            | Command::NetworkKey(NetworkKeyCommand::New { out: None })
+            | Command::Chain(ChainCommand::Use { .. })
+            | Command::Reindex(_)
+    )
 }
 
 /// If the command has `--detach`, names what it runs in the background.

@@ -83,6 +83,7 @@ fn restore(context: &Context, name: &str, clock: bool) -> CliResult<Snapshot> {
 }
 
 fn restore_offline(context: &Context, name: &str, clock: bool) -> CliResult<Snapshot> {
+    crate::cli::ownership::check(&context.selected)?;
     let network = context.network();
     if clock && let time @ 1.. = network.snapshots().mock_time(name).or_fail()? {
         return Err(CliError::Failure(format!(

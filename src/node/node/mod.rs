@@ -64,7 +64,7 @@ pub use datadir::offline_wallets::OfflineWallets;
 pub use datadir::open::OpenError;
 pub use datadir::reindex::{RebuildError, Rebuilt, reindex};
 pub use datadir::{ChainChoiceError, DataDir, NetworkDir};
-pub use doctor::{DATADIR_FACT, DoctorReport, examine};
+pub use doctor::{DATADIR_FACT, DoctorReport, examine, other_owner};
 pub use doctor::{Level, shell_word};
 pub use event_logger::Notice;
 pub use fd_limit::TooFewFiles;

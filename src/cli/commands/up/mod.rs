@@ -20,7 +20,7 @@ pub(super) use join::join;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::PubkeyHash;
 use quarry_node::node::{
-    self, Config, Ephemeral, Handover, RunningNode, StartError, StratumSettings,
+    self, Config, Ephemeral, Handover, NodeSettings, RunningNode, StartError, StratumSettings,
 };
 use quarry_node::rpc::{Client, RpcUser};
 use serde_json::json;
@@ -54,6 +54,12 @@ struct Report {
 /// Runs a node until it is stopped or fails.
 pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -> CliResult {
     check_regtest_flags(&context)?;
+    if let Some(flag) = overridden_mining_flag(&context.settings, &args.settings) {
+        context.out.warn(&format!(
+            "{flag} has no effect, because no-mine is set in the settings file, a variable or a \
+             flag; to mine, use --no-mine=false"
+        ));
+    }
     if !args.ephemeral {
         leave_ephemeral(&mut context)?;
     }
@@ -280,6 +286,23 @@ fn mining_enabled(context: &Context) -> bool {
     }
 }
 
+/// Returns an option among `given`, the flags and variables, that asks for mining in vain.
+fn overridden_mining_flag(merged: &NodeSettings, given: &NodeSettings) -> Option<&'static str> {
+    // Deployments pass a hash rate to every node, and turn mining off beside it.
+    let is_from_file = given.no_mine.is_none();
+    let has_stratum = merged.stratum_listen.is_some();
+    let flags = [
+        (
+            "--mining-address",
+            given.mining_address.is_some() && !has_stratum,
+        ),
+        ("--threads", given.threads.is_some() && is_from_file),
+        ("--hash-rate", given.hash_rate.is_some() && is_from_file),
+    ];
+    let (flag, _) = flags.into_iter().find(|(_, is_given)| *is_given)?;
+    merged.no_mine?.then_some(flag)
+}
+
 /// Returns the payout address for CPU mining, or `None` if mining is off. The default is the
 /// wallet's first address; the wallet is created if necessary.
 fn mine_to(context: &Context) -> CliResult<Option<PubkeyHash>> {
@@ -435,5 +458,21 @@ mod tests {
         assert!(!mines("regtest", &[]) && !mines("regtest", &["--no-mine", "--threads", "1"]));
         assert!(mines("regtest", &["--threads", "1"]) && mines("regtest", &address));
         assert!(mines("regtest", &["--no-mine=false"]) && mines("regtest", &["--hash-rate", "0"]));
+    }
+
+    #[test]
+    fn mining_flag_that_loses_to_no_mine_is_reported() {
+        let overridden = |given: &str, file: &str| {
+            let [given, file] = [given, file].map(|it| toml::from_str::<NodeSettings>(it).unwrap());
+            overridden_mining_flag(&given.clone().or(file), &given)
+        };
+        let (address, off) = ("mining-address = 'a'\n", "no-mine = true");
+        assert_eq!(overridden(address, off), Some("--mining-address"));
+        assert_eq!(overridden("threads = 1", off), Some("--threads"));
+        assert_eq!(overridden(address, ""), None);
+        assert_eq!(overridden(off, address), None);
+        for more in ["no-mine = false", "stratum-listen = '3333'"] {
+            assert_eq!(overridden(&[address, more].concat(), off), None);
+        }
     }
 }

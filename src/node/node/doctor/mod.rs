@@ -8,6 +8,8 @@ mod optional_files;
 mod permissions;
 mod wallet;
 
+pub use permissions::other_owner;
+
 use std::fs;
 use std::io;
 use std::iter;
@@ -139,7 +141,7 @@ pub fn examine(
         }
     }
     check_space(&mut found, path);
-    if !permissions::is_allowed(&mut found, path) {
+    if !permissions::is_allowed(&mut found, dir, &quarry("doctor")) {
         return found;
     }
     check_settings(&mut found, settings, &dir.settings_file());

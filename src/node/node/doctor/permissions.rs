@@ -1,64 +1,83 @@
-//! Checks that the current user can access the data directory. Running one command as root, for
-//! example, leaves files that only root can use.
+//! Checks that the current user and the data directory's owner can access it. A file that root has
+//! copied there, for example, stops a service.
 
+use std::fs::Metadata;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use super::DoctorReport;
+use rustix::fs::{Access, access};
+use rustix::process::geteuid;
+
+use super::{DoctorReport, shell_word};
+use crate::node::datadir::DataDir;
+
+/// Returns the ID of the user who owns `dir` and a chain or wallet in it, unless that is root or the
+/// current user. The directory alone says little: a container's volume often has another owner.
+pub fn other_owner(dir: &DataDir) -> Option<u32> {
+    let owner = owner_of(dir.path()).filter(|it| ![0, geteuid().as_raw()].contains(it))?;
+    let databases = dir.network_paths().map(|network| network.join("db"));
+    let mut data = databases.chain([dir.wallet_file()]);
+    data.any(|path| owner_of(&path) == Some(owner))
+        .then_some(owner)
+}
+
+fn owner_of(path: &Path) -> Option<u32> {
+    path.metadata().ok().map(|it| it.uid())
+}
 
 /// Reports the first inaccessible directory, or inaccessible file of another user. Returns false if
 /// permission was denied, because the other checks would then be misleading.
-#[cfg(unix)]
-pub(super) fn is_allowed(found: &mut DoctorReport, dir: &Path) -> bool {
-    use std::io::ErrorKind;
-
-    use super::shell_word;
-
-    let Some((path, is_own, error)) = refused(dir) else {
+pub(super) fn is_allowed(found: &mut DoctorReport, dir: &DataDir, doctor: &str) -> bool {
+    let (user, word) = (geteuid().as_raw(), shell_word(dir.path()));
+    // The fix names the user, because the shell that runs it may be an administrator's.
+    let chown = |owner: u32| format!("sudo chown -R {owner} {word}");
+    let why = "commands that need it fail, possibly with a misleading error";
+    if user == 0
+        && let Some(owner) = other_owner(dir)
+        && let Some(path) = find(dir.path(), &|path, it| {
+            (it.uid() == 0).then(|| path.to_owned())
+        })
+    {
+        let what = format!("{} belongs to root, not to user {owner}", path.display());
+        found.problem(what, why, Some(chown(owner)));
+    }
+    let refused = find(dir.path(), &|path, it| {
+        let is_own = it.uid() == user;
+        let needed = match it.is_dir() {
+            true => Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK,
+            // The checks that read the user's own files also check their modes.
+            false if is_own => return None,
+            false => Access::READ_OK | Access::WRITE_OK,
+        };
+        Some((path.to_owned(), is_own, access(path, needed).err()?))
+    });
+    let Some((path, is_own, error)) = refused else {
         return true;
     };
     let is_forbidden = error.kind() == ErrorKind::PermissionDenied;
-    let fix = if is_own {
-        format!("chmod -R u+rwX {}", shell_word(dir))
-    } else {
-        format!("sudo chown -R \"$(id -u)\" {}", shell_word(dir))
+    let fix = match owner_of(dir.path()) {
+        _ if is_own => format!("chmod -R u+rwX {word}"),
+        Some(owner @ 1..) if owner != user => format!("sudo -u '#{owner}' {doctor}"),
+        _ => chown(user),
     };
     let what = format!("no read and write access to {}: {error}", path.display());
-    let why = "commands that need it fail, possibly with a misleading error";
     found.problem(what, why, is_forbidden.then_some(fix));
     !is_forbidden
 }
 
-#[cfg(not(unix))]
-pub(super) fn is_allowed(_: &mut DoctorReport, _: &Path) -> bool {
-    true
-}
-
-/// Searches `path` recursively for an inaccessible entry. Returns its path, whether the current
-/// user owns it, and the error. The user's own files are skipped: the checks that read them also
-/// check their modes.
-#[cfg(unix)]
-fn refused(path: &Path) -> Option<(std::path::PathBuf, bool, std::io::Error)> {
-    use std::os::unix::fs::MetadataExt;
-
-    use rustix::fs::{Access, access};
-
+/// Returns the first result of `check` for `path` or an entry below it that a node may write.
+fn find<T>(path: &Path, check: &impl Fn(&Path, &Metadata) -> Option<T>) -> Option<T> {
     // A file that has disappeared since the listing is not a problem.
-    let it = std::fs::symlink_metadata(path).ok()?;
-    let is_own = it.uid() == rustix::process::getuid().as_raw();
-    let needed = match it.is_dir() {
-        true => Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK,
-        false if is_own || it.is_symlink() => return None,
-        false => Access::READ_OK | Access::WRITE_OK,
-    };
-    if let Err(error) = access(path, needed) {
-        return Some((path.to_owned(), is_own, error.into()));
-    }
-    let mut below = super::leftovers::entries(path);
-    // `lost+found` exists if the directory is a mount point. The TOML files need only be readable,
-    // and have their own checks.
-    let others = ["lost+found", "quarry.toml", "network.toml"];
-    below.retain(|path| !others.iter().any(|name| path.ends_with(name)));
-    below.iter().find_map(|path| refused(path))
+    let entry = path.symlink_metadata().ok().filter(|it| !it.is_symlink())?;
+    check(path, &entry).or_else(|| {
+        let mut below = super::leftovers::entries(path);
+        // `lost+found` exists if the directory is a mount point. The TOML files need only be
+        // readable, and have their own checks.
+        let others = ["lost+found", "quarry.toml", "network.toml"];
+        below.retain(|path| !others.iter().any(|name| path.ends_with(name)));
+        below.iter().find_map(|path| find(path, check))
+    })
 }
 
 /// Returns true if file permissions prevent reading the database directory or a file in it.
