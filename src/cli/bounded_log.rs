@@ -5,6 +5,9 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use quarry_core::util::sync::lock;
 
 use super::term::stream::STDERR;
 
@@ -14,9 +17,10 @@ const MAX_BYTES: u64 = 10 << 20;
 /// Writes a log line to standard error. If that is one of the files `own`, it is first shortened if
 /// necessary. Any other destination is the user's, and is left alone.
 pub(crate) fn write(own: &[PathBuf], line: &str) {
-    let stderr = io::stderr().lock();
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = lock(&TURN);
     // A log that cannot be shortened can still be written.
-    let _ = shorten(stderr.as_fd(), own, MAX_BYTES);
+    let _ = shorten(io::stderr().as_fd(), own, MAX_BYTES);
     let _ = STDERR.write(line.as_bytes());
 }
 

@@ -202,17 +202,6 @@ fn query_command<A: Send + 'static>(
 }
 
 impl MempoolHandle {
-    /// Runs `query` on the mempool's thread, so that it need not copy what it sums up. Returns
-    /// `None` if that thread has stopped.
-    pub(crate) fn query_blocking<A: Send + 'static>(
-        &self,
-        query: impl FnOnce(&Pool) -> A + Send + 'static,
-    ) -> Option<A> {
-        let (query, response) = query_command(query);
-        self.commands.blocking_send(query).ok()?;
-        response.blocking_recv().ok()
-    }
-
     /// Looks up a transaction without waiting for the mempool thread. The result may be slightly
     /// stale; [`MempoolHandle::get`] is exact.
     #[must_use]
@@ -401,7 +390,7 @@ impl MempoolHandle {
     }
 
     /// Runs `query` on the mempool thread. Returns `None` once the thread has stopped.
-    fn query_blocking<T: Send + 'static>(
+    pub(crate) fn query_blocking<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Option<T> {
