@@ -78,6 +78,12 @@ fn debian_package_installs_and_mines_in_a_bare_container() {
     run_script("tests/containers/package.sh");
 }
 
+/// Needs the output of `make dist`.
+#[test]
+fn service_runs_under_systemd_with_a_backup_an_upgrade_and_a_removal() {
+    run_script("tests/containers/systemd.sh");
+}
+
 mod without_docker {
     use super::run_script;
 

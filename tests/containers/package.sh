@@ -21,6 +21,11 @@ command -v dpkg-deb > /dev/null || skip "dpkg-deb is not installed"
 package=$(grep -o 'quarry-node_.*\.deb' "$dist/SHA256SUMS")
 tarball=$(grep -o 'quarry-.*\.tar\.gz' "$dist/SHA256SUMS")
 tar -xzOf "$dist/$tarball" "${tarball%.tar.gz}/share/doc/quarry/THIRD-PARTY-NOTICES" | grep 'Contains RocksDB'
+if command -v lintian > /dev/null; then
+    lintian --fail-on error "$dist/$package"
+else
+    echo "SKIPPED: Lintian is not installed" >&2
+fi
 
 if [ -n "${RUNTIME_IMAGE:-}" ]; then
     image=$RUNTIME_IMAGE

@@ -3,6 +3,7 @@
 #
 #     stand-ins.sh RELEASE_DIR
 #     stand-ins.sh --runtime      only the runtime image
+#     stand-ins.sh --systemd      the same with systemd
 #
 # The runtime image is a bare system of the release that this machine runs. The builder image is the same with
 # g++ and libclang, and on top of them this machine's Rust toolchain, its downloaded crates and the compiled
@@ -16,6 +17,10 @@ set -euo pipefail
 release_dir=$1
 root=$(cd "$(dirname "$0")/../.." && pwd)
 runtime=quarry-test-runtime
+extra=()
+if [ "$release_dir" = --systemd ]; then
+    release_dir=--runtime runtime=quarry-test-systemd extra=(--include=systemd)
+fi
 system=quarry-test-builder-system
 key=$(cat "$root/Cargo.toml" "$root"/src/*/Cargo.toml "$root/Cargo.lock" "$0" <(rustc --version --verbose) | sha256sum | cut -c 1-16)
 builder=quarry-test-builder:$key
@@ -32,7 +37,7 @@ make_systems() {
     trap "rm -rf '$work'" EXIT
 
     say "a bare $codename system as runtime image"
-    debootstrap --variant=minbase --components=$components "$codename" "$work/system" > "$work/log" ||
+    debootstrap --variant=minbase --components=$components "${extra[@]}" "$codename" "$work/system" > "$work/log" ||
         { tail -n 20 "$work/log" >&2; exit 1; }
     # As in the slim images: no documents, no package lists.
     tar -C "$work/system" --exclude=./var/cache/apt --exclude=./var/lib/apt/lists --exclude=./usr/share/doc \
