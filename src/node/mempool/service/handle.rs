@@ -390,7 +390,7 @@ impl MempoolHandle {
     }
 
     /// Runs `query` on the mempool thread. Returns `None` once the thread has stopped.
-    fn query_blocking<T: Send + 'static>(
+    pub(crate) fn query_blocking<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Option<T> {
