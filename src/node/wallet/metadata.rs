@@ -110,6 +110,20 @@ impl Wallet {
         self.modify_journal(|journal, lock| journal.add(lock, chain, sent, is_settled))
     }
 
+    /// Drops the settled transactions from the journal, if there are enough to justify a rewrite.
+    /// The history must have them.
+    pub(crate) fn prune_outgoing(
+        &mut self,
+        chain: ChainId,
+        is_settled: impl Fn(&Outgoing) -> bool,
+    ) -> Result<(), WalletError> {
+        let Some(settled) = self.journal.worth_pruning(chain, is_settled) else {
+            return Ok(());
+        };
+        self.history_file().sync()?;
+        self.modify_journal(|journal, lock| journal.prune(lock, chain, &settled))
+    }
+
     /// Removes the record of an outgoing transaction that the mempool rejected.
     ///
     /// # Errors

@@ -92,11 +92,12 @@ pub(crate) struct Received {
 }
 
 /// The total that each address received in confirmed and mempool transactions with at least
-/// `min_confirmations`.
+/// `min_confirmations`. Only the addresses that `needs_txids` accepts get their transactions listed.
 pub(crate) fn received_totals(
     open: &OpenWallet<'_>,
     min_confirmations: i64,
     include_immature: bool,
+    needs_txids: impl Fn(&PubkeyHash) -> bool,
 ) -> BTreeMap<PubkeyHash, Received> {
     let mut all: BTreeMap<PubkeyHash, Received> = BTreeMap::new();
     let counts = |tx: &WalletTx| match tx.place {
@@ -112,14 +113,15 @@ pub(crate) fn received_totals(
             continue;
         }
         for credit in &tx.credits {
-            let sum = all.entry(credit.hash).or_default();
-            sum.confirmations = if sum.txids.is_empty() {
-                confirmations
-            } else {
-                sum.confirmations.min(confirmations)
-            };
+            let sum = all.entry(credit.hash).or_insert_with(|| Received {
+                confirmations,
+                ..Received::default()
+            });
+            sum.confirmations = sum.confirmations.min(confirmations);
             sum.units += credit.value.units();
-            sum.txids.insert(tx.txid);
+            if needs_txids(&credit.hash) {
+                sum.txids.insert(tx.txid);
+            }
         }
     }
     all

@@ -1,6 +1,7 @@
 //! Finds the blocks that double-spend the non-wallet inputs of wallet transactions. Such a block
 //! may involve no wallet address, so a rescan skips it.
 
+use itertools::Itertools;
 use quarry_core::primitives::{OutPoint, Transaction, Txid};
 
 use super::context::WalletContext;
@@ -44,12 +45,13 @@ fn find_conflict(
     let Some(owner) = output.and_then(|output| output.script_pubkey.as_p2pkh()) else {
         return Ok(None);
     };
-    let history = db_read(reader.address_history(&owner, parent.height))?;
-    // Search newest first, as the coin was unspent when the wallet transaction was sent. Grouping
-    // by height reads each block once.
-    for entries in history.chunk_by(|one, next| one.0 == next.0).rev() {
+    // A miner's address has a coinbase, which spends nothing, in millions of blocks.
+    let history = reader.each_history_since(&owner, parent.height);
+    let heights = history.filter_map_ok(|(height, index, _)| (index > 0).then_some(height));
+    let heights: Vec<u32> = db_read(heights.collect())?;
+    // Search newest first, as the coin was unspent when the wallet transaction was sent.
+    for height in heights.into_iter().rev().dedup() {
         check_shutdown(context)?;
-        let height = entries[0].0;
         let Some(hash) = reader.hash_at(height) else {
             continue;
         };

@@ -1,4 +1,4 @@
-//! The wallet index: the database to which a large wallet moves its confirmed transactions, and
+//! The wallet index: the database to which a large wallet moves its transactions, and
 //! from which it resumes at the next start (decision 31 in `docs/dev/decisions`).
 //!
 //! It holds only what the chain and the wallet's history also hold. An index that does not match
@@ -12,7 +12,7 @@ use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::log;
 
 use super::context::WalletContext;
-use super::error::{Error, db_read};
+use super::error::Error;
 use super::rescan;
 use crate::IS_FOR_TESTS;
 use crate::storage::{self, StorageError, TableDb, mentions_disk_failure, network_path};
@@ -32,6 +32,9 @@ pub(super) struct Index {
     db: Option<TableDb>,
     /// How many bytes of the history the store includes. `None` once that is all of them.
     pub(super) restored: Option<u64>,
+    /// Set from a rewind until a checkpoint includes the whole history. Without that checkpoint,
+    /// each start would repeat the end of the rewind.
+    is_stale: bool,
 }
 
 impl Index {
@@ -50,6 +53,7 @@ impl Index {
             .concat(),
             db: None,
             restored: Some(0),
+            is_stale: false,
         }
     }
 
@@ -69,13 +73,11 @@ impl Index {
             return Ok(None);
         }
         match TableDb::open(&self.dir, &self.identity) {
-            Ok(db) => {
-                let loaded = load(&db, context, wallet, &watched.collect())?;
-                if let Some((store, length)) = loaded.filter(|_| db.failure().is_none()) {
-                    (self.db, self.restored) = (Some(db), Some(length));
-                    return Ok(Some(store));
-                }
-            }
+            Ok(db) => match self.load(db, context, wallet, &watched.collect()) {
+                Ok(Some(store)) if self.check().is_ok() => return Ok(Some(store)),
+                Ok(_) | Err(Error::IndexUnreadable(_)) => *self = Self::new(context, wallet),
+                Err(error) => return Err(error),
+            },
             // The index may be intact.
             Err(error) if mentions_disk_failure(&error.to_string()) => {
                 return Err(self.error(error));
@@ -87,14 +89,60 @@ impl Index {
         self.delete().map(|()| None)
     }
 
-    /// Writes a checkpoint if the store has enough rows in memory.
+    /// Returns the store of the checkpoint in `db`, if it fits the history, the chain and the keys.
+    fn load(
+        &mut self,
+        db: TableDb,
+        context: &WalletContext,
+        wallet: &Wallet,
+        watched: &HashSet<PubkeyHash>,
+    ) -> Result<Option<TxStore>, Error> {
+        let maturity = coinbase_confirmations(context.spec());
+        let Some((mut store, mark)) = TxStore::resume(&db, maturity, &|it| watched.contains(it))
+        else {
+            return Ok(None);
+        };
+        (self.db, self.restored) = (Some(db), Some(mark.length));
+        if wallet.history_file().mark(mark.length)? != mark
+            || !store.used_addresses().is_subset(watched)
+            || !self.rewind(context, wallet, &mut store)?
+        {
+            return Ok(None);
+        }
+        // An address that was added after the checkpoint may have older transactions.
+        for hash in watched.difference(&store.used_addresses()) {
+            if context.is_used_up_to(hash, store.tip().1)? {
+                return Ok(None);
+            }
+        }
+        Ok(Some(store))
+    }
+
+    /// [Rewinds](rescan::rewind) the store, with checkpoints that bound its memory.
+    pub(super) fn rewind(
+        &mut self,
+        context: &WalletContext,
+        wallet: &Wallet,
+        store: &mut TxStore,
+    ) -> Result<bool, Error> {
+        let before = store.tip();
+        let mut checkpoint = |store: &mut TxStore| self.checkpoint_if_due(wallet, store);
+        let is_active = rescan::rewind(context, store, &mut checkpoint)?;
+        self.is_stale |= self.is_open() && store.tip() != before;
+        Ok(is_active)
+    }
+
+    pub(super) fn is_checkpoint_due(&self, store: &mut TxStore) -> bool {
+        store.rows_in_memory() >= CHECKPOINT_ROWS || (self.is_stale && self.restored.is_none())
+    }
+
     pub(super) fn checkpoint_if_due(
         &mut self,
         wallet: &Wallet,
         store: &mut TxStore,
     ) -> Result<(), Error> {
         self.check()?;
-        if store.rows_in_memory() < CHECKPOINT_ROWS {
+        if !self.is_checkpoint_due(store) {
             return Ok(());
         }
         let db = match &self.db {
@@ -103,6 +151,7 @@ impl Index {
         };
         let history = wallet.history_file();
         let length = self.restored.map_or_else(|| history.sync(), Ok)?;
+        self.is_stale &= self.restored.is_some();
         let written = store.checkpoint(&db, history.mark(length)?);
         self.check()?;
         written.map_err(|error| self.error(error))
@@ -138,37 +187,4 @@ impl Index {
             self.dir.display()
         ))
     }
-}
-
-/// Returns the store of a checkpoint and the length of the history that it includes, if both fit.
-fn load(
-    db: &TableDb,
-    context: &WalletContext,
-    wallet: &Wallet,
-    watched: &HashSet<PubkeyHash>,
-) -> Result<Option<(TxStore, u64)>, Error> {
-    let maturity = coinbase_confirmations(context.spec());
-    let Some((mut store, mark)) = TxStore::resume(db, maturity, &|it| watched.contains(it)) else {
-        return Ok(None);
-    };
-    if wallet.history_file().mark(mark.length)? != mark
-        || !store.used_addresses().is_subset(watched)
-        || !rescan::rewind(context, &mut store)?
-    {
-        return Ok(None);
-    }
-    // An address that was added after the checkpoint may have older transactions.
-    for hash in watched.difference(&store.used_addresses()) {
-        let first = db_read(
-            context
-                .reader()
-                .each_history_since(hash, 0)
-                .next()
-                .transpose(),
-        )?;
-        if first.is_some_and(|(height, ..)| height <= store.tip().1) {
-            return Ok(None);
-        }
-    }
-    Ok(Some((store, mark.length)))
 }

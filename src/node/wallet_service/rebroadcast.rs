@@ -31,7 +31,7 @@ pub(crate) fn record_outgoing(
 
 /// Whether a transaction may be pruned from the journal. It stays in the history. Only the journal has
 /// comments, so those stay for good.
-fn is_settled(tx_store: &TxStore, sent: &Outgoing) -> bool {
+pub(super) fn is_settled(tx_store: &TxStore, sent: &Outgoing) -> bool {
     let place = tx_store.status(&sent.txid);
     let is_buried =
         place.is_some_and(|place| tx_store.confirmations(place).abs() >= SETTLED_DEPTH.into());
@@ -141,7 +141,7 @@ pub(crate) fn wallet_transaction(
     txid: &Txid,
 ) -> Result<Option<Transaction>, Error> {
     if let Some(tx) = open.tx_store.unconfirmed_tx(txid) {
-        return Ok(Some(tx.clone()));
+        return Ok(Some((*tx).clone()));
     }
     if let Some(location) = db_read(context.reader().transaction(txid))? {
         return Ok(Some(location.tx));

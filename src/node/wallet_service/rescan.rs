@@ -34,12 +34,15 @@ type BlockId = (BlockHash, u32);
 /// The heights of the blocks that involve a wallet's addresses.
 pub(crate) struct RelevantBlocks {
     heights: BTreeSet<u32>,
+    /// The addresses that appear in those blocks.
+    pub(super) used: Vec<PubkeyHash>,
     /// The last block that the search covers.
-    end: BlockId,
+    pub(super) end: BlockId,
 }
 
 /// Finds the blocks from height `from` that involve `addresses`, for a store whose tip is `after`.
-/// Returns `None` if `after` is not on the active chain or reorgs keep interrupting.
+/// The search stops at `end`, or else at the tip. Returns `None` if `after` is not on the active
+/// chain or reorgs keep interrupting.
 ///
 /// For a large wallet the lookup can outlast the time between reorgs on some networks. Addresses
 /// are therefore looked up in chunks, and the result covers the chain prefix common to all chunks.
@@ -48,9 +51,10 @@ pub(crate) fn find_relevant(
     mut addresses: impl Iterator<Item = PubkeyHash>,
     from: u32,
     after: BlockId,
+    mut end: Option<BlockId>,
 ) -> Result<Option<RelevantBlocks>, Error> {
     let reader = context.reader();
-    let (mut heights, mut end) = (BTreeSet::new(), None);
+    let (mut heights, mut used) = (BTreeSet::new(), Vec::new());
     loop {
         check_shutdown(context)?;
         let chunk: Vec<PubkeyHash> = addresses.by_ref().take(CHUNK_SIZE).collect();
@@ -59,10 +63,11 @@ pub(crate) fn find_relevant(
             return Ok(None);
         };
         heights.extend(found.heights);
+        used.extend(found.used);
         if chunk.len() < CHUNK_SIZE {
             heights.retain(|height| *height <= found.end.1);
             let end = found.end;
-            return Ok(Some(RelevantBlocks { heights, end }));
+            return Ok(Some(RelevantBlocks { heights, used, end }));
         }
         end = Some(found.end);
     }
@@ -82,16 +87,22 @@ fn find_relevant_in_chunk(
     let Some(end) = tip.and_then(|tip| last_active(reader, end.unwrap_or(tip))) else {
         return Ok(None);
     };
-    let mut heights = BTreeSet::new();
+    let (mut heights, mut used) = (BTreeSet::new(), Vec::new());
     for hash in addresses {
         for row in reader.each_history_since(hash, from) {
             let (height, ..) = db_read(row)?;
-            heights.extend(Some(height).filter(|height| *height <= end.1));
+            if height > end.1 {
+                break;
+            }
+            heights.insert(height);
+            if used.last() != Some(hash) {
+                used.push(*hash);
+            }
         }
     }
     let is_settled = settled_tip(reader)?.is_some();
     let has_only_grown = is_settled && reader.rollback_count() == retreats;
-    Ok(has_only_grown.then_some(RelevantBlocks { heights, end }))
+    Ok(has_only_grown.then_some(RelevantBlocks { heights, used, end }))
 }
 
 pub(crate) fn check_shutdown(context: &WalletContext) -> Result<(), Error> {
@@ -136,7 +147,7 @@ pub(crate) fn connect_relevant(
         );
     }
     match last_active(reader, end).filter(|(_, height)| *height >= before) {
-        Some((_, height)) if height < tx_store.tip().1 => rewind(context, tx_store),
+        Some((_, height)) if height < tx_store.tip().1 => rewind(context, tx_store, after_block),
         Some((hash, height)) => {
             tx_store.set_tip(hash, height);
             Ok(true)
@@ -147,7 +158,11 @@ pub(crate) fn connect_relevant(
 
 /// Disconnects blocks from the store until its tip is on the active chain. Returns `false` if the
 /// chain database lacks one of them.
-pub(super) fn rewind(context: &WalletContext, tx_store: &mut TxStore) -> Result<bool, Error> {
+pub(super) fn rewind(
+    context: &WalletContext,
+    tx_store: &mut TxStore,
+    after_block: &mut dyn FnMut(&mut TxStore) -> Result<(), Error>,
+) -> Result<bool, Error> {
     let reader = context.reader();
     while !is_active(reader, tx_store.tip()) {
         check_shutdown(context)?;
@@ -156,6 +171,7 @@ pub(super) fn rewind(context: &WalletContext, tx_store: &mut TxStore) -> Result<
             return Ok(false);
         };
         tx_store.disconnect(&hash, height, &block);
+        after_block(tx_store)?;
     }
     Ok(true)
 }
@@ -170,11 +186,12 @@ pub(super) fn is_complete(
 ) -> Result<bool, Error> {
     let (reader, coin_type, tip) = (context.reader(), context.spec().coin_type, tx_store.tip());
     let watched = wallet.watched(coin_type);
-    let Some(relevant) = find_relevant(context, watched, *heights.start(), tip)? else {
+    let last = tip.1.min(*heights.end());
+    let end = reader.ancestor(&tip.0, last).map(|hash| (hash, last));
+    let Some(relevant) = find_relevant(context, watched, *heights.start(), tip, end)? else {
         return Ok(false);
     };
     let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
-    let last = tip.1.min(*heights.end());
     for height in relevant.heights.range(..=last) {
         check_shutdown(context)?;
         let hash = reader.ancestor(&tip.0, *height);
@@ -246,8 +263,15 @@ mod tests {
         let node = Node::without_wallet();
         let blocks = node.chain.extend(3);
         let mut tx_store = TxStore::new(blocks[1].hash(), 2, 1);
-        let look =
-            |after| find_relevant(&node.context.wallet_context(), std::iter::empty(), 3, after);
+        let look = |after| {
+            find_relevant(
+                &node.context.wallet_context(),
+                std::iter::empty(),
+                3,
+                after,
+                None,
+            )
+        };
         let found = look(tx_store.tip()).expect("database read");
         let found = found.expect("no concurrent reorg");
         let handle = node.chain.handle();
@@ -290,6 +314,7 @@ mod tests {
             addresses,
             2,
             (blocks[0].hash(), 1),
+            None,
         );
         let found = found.expect("database read").expect("lookup completes");
         assert_eq!(found.end, (blocks[2].hash(), 3));
@@ -303,6 +328,6 @@ mod tests {
         let after = (node.chain.extend(1)[0].hash(), 1);
         let addresses = std::iter::repeat_n(PubkeyHash::ZERO, 2 * CHUNK_SIZE);
         let addresses = addresses.inspect(|_| node.context.stop.cancel());
-        assert!(find_relevant(&node.context.wallet_context(), addresses, 2, after).is_err());
+        assert!(find_relevant(&node.context.wallet_context(), addresses, 2, after, None).is_err());
     }
 }

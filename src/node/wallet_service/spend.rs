@@ -144,15 +144,23 @@ pub(crate) const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
     }
 }
 
-/// Filters coins to those eligible for automatic selection: mature, not locked, and trusted unless
-/// `include_unsafe` is set.
-pub(crate) fn spendable(
+/// Returns the mature, trusted and unlocked coins among `found`, for one transaction that spends
+/// them all.
+///
+/// # Errors
+/// They are too many for a transaction with `outputs` outputs. The excess is only counted.
+pub(crate) fn coins_to_sweep(
     open: &OpenWallet<'_>,
     found: impl Iterator<Item = ListedCoin>,
-    include_unsafe: bool,
-) -> Vec<WalletCoin> {
-    let coins = found.filter(|coin| is_spendable(open, coin, include_unsafe));
-    coins.map(|coin| wallet_coin(&coin)).collect()
+    outputs: usize,
+) -> Result<Vec<WalletCoin>, PaymentError> {
+    let mut spendable = found.filter(|coin| is_spendable(open, coin, false)).fuse();
+    let fitting = spendable
+        .by_ref()
+        .take((MAX_TX_BYTES / INPUT_BYTES) as usize);
+    let coins: Vec<WalletCoin> = fitting.map(|coin| wallet_coin(&coin)).collect();
+    tx_bytes((coins.len() + spendable.count()) as u64, outputs as u64)?;
+    Ok(coins)
 }
 
 pub(super) fn is_spendable(open: &OpenWallet<'_>, coin: &ListedCoin, include_unsafe: bool) -> bool {

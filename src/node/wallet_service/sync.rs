@@ -4,6 +4,9 @@
 //! A wallet syncs whenever it is used. A background task also syncs idle wallets; otherwise they
 //! would miss events and rescan while a caller waits, and a transaction evicted from the mempool
 //! would not be rebroadcast until the next use.
+//!
+//! Addresses are discovered before the blocks that pay them are connected. A store that has passed
+//! over a payment must be built again.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashSet};
@@ -19,9 +22,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::conflicts::find_conflicts;
 use super::context::WalletContext;
-use super::error::{Error, db_read};
+use super::error::Error;
+use super::fate::SETTLED_DEPTH;
 use super::index::Index;
-use super::rebroadcast::Rebroadcaster;
+use super::rebroadcast::{Rebroadcaster, is_settled};
 use super::{WalletService, history, rescan};
 use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, RemovalReason};
 use crate::wallet::{AddressRanges, LOOKAHEAD, TxStore, Wallet, coinbase_confirmations};
@@ -52,6 +56,8 @@ pub(crate) struct SyncState {
     pub(super) rebroadcaster: Rebroadcaster,
     /// When saving last failed.
     save_failed: Option<Instant>,
+    /// The height at which the journal was last searched for settled transactions.
+    pruned_at: Option<u32>,
 }
 
 impl fmt::Debug for SyncState {
@@ -69,6 +75,8 @@ enum Progress {
     UpToDate,
     /// Events were missed, so blocks must be rescanned.
     MissedEvents,
+    /// The store may lack transactions of a new address, so it must be loaded again.
+    Incomplete,
 }
 
 impl SyncState {
@@ -82,6 +90,7 @@ impl SyncState {
         wallet: &mut Wallet,
     ) -> Result<&'a mut Self, Error> {
         let coin_type = context.spec().coin_type;
+        let (rollbacks, mut catch_ups) = (context.reader().rollback_count(), 0);
         for _ in 0..MAX_SYNC_ATTEMPTS {
             let paid = RefCell::new(BTreeSet::new());
             let mut current = match sync_state.take() {
@@ -94,18 +103,25 @@ impl SyncState {
             if !current.extend_lookahead(context, wallet)? {
                 continue;
             }
-            let missed_events =
-                current.process_events(context, wallet, &paid) == Progress::MissedEvents;
-            if missed_events && !current.catch_up(context, wallet, &paid)? {
+            let progress = current.process_events(context, wallet, &paid)?;
+            let missed_events = progress == Progress::MissedEvents;
+            if progress == Progress::Incomplete
+                || (missed_events && !current.catch_up(context, wallet, &paid)?)
+            {
+                current.save(context, wallet);
                 continue;
             }
+            // A download can overflow the event log during every rescan. The store has all blocks
+            // from before this call by now.
+            catch_ups += u32::from(missed_events);
+            let is_outrun = catch_ups > 1 && context.reader().rollback_count() == rollbacks;
             let unchecked = std::mem::take(&mut current.unchecked);
             find_conflicts(context, &mut current.tx_store, &unchecked)?;
             current.save(context, wallet);
             current.index.check()?;
             let paid: Vec<PubkeyHash> = paid.into_inner().into_iter().collect();
             let has_more = !paid.is_empty() && wallet.mark_used(coin_type, &paid)?;
-            if has_more || missed_events {
+            if has_more || (missed_events && !is_outrun) {
                 // The new lookahead addresses may already have a history.
                 let is_complete = current.extend_lookahead(context, wallet)?;
                 *sync_state = is_complete.then_some(current);
@@ -140,25 +156,7 @@ impl SyncState {
     ) -> Result<Option<Self>, Error> {
         let spec = context.spec();
         let coin_type = spec.coin_type;
-        let mut failure = None;
-        let mut or_unused = |used: Result<bool, Error>| {
-            used.unwrap_or_else(|error| {
-                failure.get_or_insert(error);
-                false
-            })
-        };
-        // `load_mempool` finds the addresses that only the mempool pays.
-        let is_in_chain = |hash: &_| or_unused(db_read(context.reader().has_history(hash)));
-        let more = BTreeSet::from_iter(wallet.undiscovered(coin_type, is_in_chain)?);
-        if !more.is_empty() {
-            wallet.discover(coin_type, |hash| more.contains(hash))?;
-        }
-        // Discover imported ranges up front: each rescan finds only one gap limit of addresses, and
-        // there may be thousands.
-        wallet.discover_imported(coin_type, |hash| or_unused(context.is_used(hash)))?;
-        if let Some(error) = failure {
-            return Err(error);
-        }
+        discover(context, wallet, |hash| context.is_used(hash))?;
         let lookahead = wallet.unrevealed(coin_type, LOOKAHEAD, None);
         let lookahead: HashSet<PubkeyHash> = lookahead.into_iter().collect();
         let mut index = Index::new(context, wallet);
@@ -177,6 +175,7 @@ impl SyncState {
             unchecked: Vec::new(),
             rebroadcaster: Rebroadcaster::default(),
             save_failed: None,
+            pruned_at: None,
         };
         if !made.rescan_from(first, context, wallet, paid)? {
             return Ok(None);
@@ -197,10 +196,10 @@ impl SyncState {
     fn catch_up(
         &mut self,
         context: &WalletContext,
-        wallet: &Wallet,
+        wallet: &mut Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) -> Result<bool, Error> {
-        let is_complete = rescan::rewind(context, &mut self.tx_store)?
+        let is_complete = self.index.rewind(context, wallet, &mut self.tx_store)?
             && self.rescan_from(self.tx_store.tip().1 + 1, context, wallet, paid)?;
         if is_complete {
             self.finish_rescan(context, wallet, paid);
@@ -209,23 +208,32 @@ impl SyncState {
     }
 
     /// Rescans from `height` and resubscribes to events. Returns `false` if a reorg went below the
-    /// starting block.
+    /// starting block, or a new address has older transactions.
     fn rescan_from(
         &mut self,
         height: u32,
         context: &WalletContext,
-        wallet: &Wallet,
+        wallet: &mut Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) -> Result<bool, Error> {
         // Subscribe before scanning, so that concurrent changes are seen twice rather than missed.
         self.events = context.chain.subscribe();
         self.buffered_events.clear();
         let coin_type = context.spec().coin_type;
-        let watched = wallet
-            .watched(coin_type)
-            .chain(self.lookahead.iter().copied());
-        let after = self.tx_store.tip();
-        let Some(relevant) = rescan::find_relevant(context, watched, height, after)? else {
+        let find = |state: &Self, wallet: &Wallet, end| {
+            let lookahead = state.lookahead.iter().copied();
+            let watched = wallet.watched(coin_type).chain(lookahead);
+            rescan::find_relevant(context, watched, height, state.tx_store.tip(), end)
+        };
+        let mut relevant = find(self, wallet, None)?;
+        let is_new = |hash: &PubkeyHash| is_unrevealed(wallet, coin_type, &self.lookahead, hash);
+        if let Some(found) = relevant.take_if(|found| found.used.iter().any(is_new))
+            && self.discover_ahead(context, wallet)?
+        {
+            // Later blocks may have arrived after the discovery.
+            relevant = find(self, wallet, Some(found.end))?;
+        }
+        let Some(relevant) = relevant else {
             return Ok(false);
         };
         let lookahead = &self.lookahead;
@@ -261,12 +269,28 @@ impl SyncState {
         {
             return;
         }
-        if let Err(error) = history::save(context, wallet, (&mut self.tx_store, &mut self.index))
+        let saved = history::save(context, wallet, (&mut self.tx_store, &mut self.index));
+        if let Err(error) = saved.and_then(|()| self.prune_journal(context, wallet))
             && !matches!(error, Error::ShuttingDown)
         {
             log::warn!(%error, "cannot save the wallet's transaction history; will retry");
             self.save_failed = Some(Instant::now());
         }
+    }
+
+    /// Drops settled transactions from the journal. The search reads all of them, so it runs only
+    /// once in the time that a transaction takes to settle.
+    fn prune_journal(&mut self, context: &WalletContext, wallet: &mut Wallet) -> Result<(), Error> {
+        let (_, height) = self.tx_store.tip();
+        if self
+            .pruned_at
+            .is_none_or(|at| at.abs_diff(height) >= SETTLED_DEPTH)
+        {
+            self.pruned_at = Some(height);
+            let chain = context.spec().chain_id();
+            wallet.prune_outgoing(chain, |sent| is_settled(&self.tx_store, sent))?;
+        }
+        Ok(())
     }
 
     /// Replaces the store's mempool state with the wallet's transactions now in the mempool.
@@ -284,6 +308,16 @@ impl SyncState {
         }
     }
 
+    /// Reveals the addresses that the chain pays, and [extends the lookahead](Self::extend_lookahead).
+    fn discover_ahead(
+        &mut self,
+        context: &WalletContext,
+        wallet: &mut Wallet,
+    ) -> Result<bool, Error> {
+        discover(context, wallet, |hash| context.is_in_chain(hash))?;
+        self.extend_lookahead(context, wallet)
+    }
+
     /// Extends the lookahead after addresses were revealed or imported. Returns `false` if a new
     /// address may have history that the store lacks, which requires a full rescan.
     fn extend_lookahead(
@@ -296,24 +330,32 @@ impl SyncState {
         if extent == self.extent {
             return Ok(true);
         }
-        let Some(imported) = wallet.imported_since(coin_type, &self.extent) else {
+        let Some(mut added) = wallet.imported_since(coin_type, &self.extent) else {
             return Ok(false);
         };
-        // Every newly revealed address must have been in the lookahead. The lookahead is empty if
-        // the wallet had no account for this network, and a restored phrase may have old history
-        // there.
+        let external = extent.external.checked_sub(self.extent.external);
+        let change = extent.change.checked_sub(self.extent.change);
         let before = (!self.lookahead.is_empty()).then_some(&self.extent);
-        let reach = before.map_or(0, |_| LOOKAHEAD);
-        let was_seen =
-            |now: u32, before: u32| now.checked_sub(before).is_some_and(|new| new <= reach);
-        if !was_seen(extent.external, self.extent.external)
-            || !was_seen(extent.change, self.extent.change)
-        {
-            return Ok(false);
+        match (external.zip(change), before) {
+            (Some((0, 0)), None) | (Some((..=LOOKAHEAD, ..=LOOKAHEAD)), Some(_)) => {}
+            (Some(_), Some(before)) => {
+                let skipped = wallet.addresses(coin_type).into_iter().filter(|it| {
+                    let next = if it.is_change() {
+                        before.change
+                    } else {
+                        before.external
+                    };
+                    !it.is_imported && it.index >= next.saturating_add(LOOKAHEAD)
+                });
+                added.extend(skipped.map(|it| it.hash));
+            }
+            // The wallet has lost addresses, or had no account for this network. A restored phrase
+            // may have old history there.
+            (None, _) | (Some(_), None) => return Ok(false),
         }
         let lookahead = wallet.unrevealed(coin_type, LOOKAHEAD, before);
-        for hash in lookahead.iter().chain(&imported) {
-            if context.is_used(hash)? {
+        for hash in lookahead.iter().chain(&added) {
+            if context.is_in_mempool(hash) || context.is_used_up_to(hash, self.tx_store.tip().1)? {
                 return Ok(false);
             }
         }
@@ -328,14 +370,14 @@ impl SyncState {
     fn process_events(
         &mut self,
         context: &WalletContext,
-        wallet: &Wallet,
+        wallet: &mut Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
-    ) -> Progress {
+    ) -> Result<Progress, Error> {
         let (mut reorganised, mut in_sync) = (false, true);
         let before = self.tx_store.tip();
         while let Some(event) = self.events.try_next() {
             let Ok((_, event)) = event else {
-                return Progress::MissedEvents;
+                return Ok(Progress::MissedEvents);
             };
             let new_tip = match &*event {
                 Event::Chain(ChainEvent::TipChanged { hash, height }) => Some((*hash, *height)),
@@ -351,6 +393,11 @@ impl SyncState {
             }
             self.buffered_events.push(event);
             if let Some(new_tip) = new_tip {
+                if self.is_unrevealed_paid(wallet, context.spec().coin_type)
+                    && !self.discover_ahead(context, wallet)?
+                {
+                    return Ok(Progress::Incomplete);
+                }
                 for event in std::mem::take(&mut self.buffered_events) {
                     reorganised |= self.apply(context, wallet, &event, paid);
                 }
@@ -361,17 +408,35 @@ impl SyncState {
                 // After a rescan during a reorg, the store may only match a later tip change.
                 in_sync = tip == new_tip || is_ahead;
                 reorganised |= !in_sync;
+                // During a download, the events may not end for a long time.
+                if self.index.is_checkpoint_due(&mut self.tx_store) {
+                    self.save(context, wallet);
+                }
             }
         }
         if !in_sync {
-            return Progress::MissedEvents;
+            return Ok(Progress::MissedEvents);
         }
         let was_behind = std::mem::take(&mut self.was_rescanned) && self.tx_store.tip() != before;
         if reorganised || was_behind {
             // The mempool processes the tip change before it responds to this query.
             self.load_mempool(context, wallet, paid);
         }
-        Progress::UpToDate
+        Ok(Progress::UpToDate)
+    }
+
+    /// Whether a buffered block pays an address that is watched but not yet revealed.
+    fn is_unrevealed_paid(&self, wallet: &Wallet, coin_type: u32) -> bool {
+        let transactions = self
+            .buffered_events
+            .iter()
+            .flat_map(|event| match &**event {
+                Event::Chain(ChainEvent::Connected { block, .. }) => block.transactions.as_slice(),
+                _ => &[],
+            });
+        let outputs = transactions.flat_map(|tx| &tx.outputs);
+        let mut hashes = outputs.filter_map(|output| output.script_pubkey.as_p2pkh());
+        hashes.any(|hash| is_unrevealed(wallet, coin_type, &self.lookahead, &hash))
     }
 
     /// Applies one event. Returns `true` if it disconnected a block.
@@ -440,12 +505,59 @@ fn owns(
     paid: &RefCell<BTreeSet<PubkeyHash>>,
     hash: &PubkeyHash,
 ) -> bool {
-    let is_own = wallet.watches(coin_type, hash);
-    let is_ahead = !is_own && lookahead.contains(hash);
-    if is_ahead || (is_own && wallet.is_unrevealed(coin_type, hash)) {
+    let is_watched = wallet.watches(coin_type, hash) || lookahead.contains(hash);
+    if is_watched && is_unrevealed(wallet, coin_type, lookahead, hash) {
         paid.borrow_mut().insert(*hash);
     }
-    is_own || is_ahead
+    is_watched
+}
+
+fn is_unrevealed(
+    wallet: &Wallet,
+    coin_type: u32,
+    lookahead: &HashSet<PubkeyHash>,
+    hash: &PubkeyHash,
+) -> bool {
+    (lookahead.contains(hash) && !wallet.watches(coin_type, hash))
+        || wallet.is_unrevealed(coin_type, hash)
+}
+
+/// Reveals the addresses of the phrase that the chain pays, and those of imported ranges that
+/// `is_import_used` accepts. A rescan would find only one gap limit of them at a time.
+fn discover(
+    context: &WalletContext,
+    wallet: &mut Wallet,
+    is_import_used: impl Fn(&PubkeyHash) -> Result<bool, Error>,
+) -> Result<(), Error> {
+    let (coin_type, mut failure) = (context.spec().coin_type, None);
+    let mut or_unused = |used: Result<bool, Error>| {
+        used.unwrap_or_else(|error| {
+            failure.get_or_insert(error);
+            false
+        })
+    };
+    // `load_mempool` finds the addresses that only the mempool pays.
+    let more = wallet.undiscovered(coin_type, |hash| or_unused(context.is_in_chain(hash)))?;
+    let more: BTreeSet<PubkeyHash> = more.into_iter().collect();
+    if !more.is_empty() {
+        wallet.discover(coin_type, |hash| more.contains(hash))?;
+    }
+    wallet.discover_imported(coin_type, |hash| or_unused(is_import_used(hash)))?;
+    failure.map_or(Ok(()), Err)
+}
+
+/// Waits while the chain grows by [`FAST_DOWNLOAD_BLOCKS`]: since the height `before`, and then in
+/// each `interval`. Wallets would miss events again and again, and each time look up thousands of
+/// addresses. One lookup afterwards costs nothing for a block that does not concern them.
+async fn wait_out_download(mut before: u32, interval: Duration, mut height: impl FnMut() -> u32) {
+    loop {
+        let now = height();
+        if now.saturating_sub(before) < FAST_DOWNLOAD_BLOCKS {
+            return;
+        }
+        before = now;
+        sleep(interval).await;
+    }
 }
 
 impl WalletService {
@@ -483,7 +595,9 @@ impl WalletService {
         let (service, inner) = (self.clone(), context.clone());
         spawn_blocking(move || service.rebroadcast_unloaded(&inner)).await?;
         let mut last_rebroadcast = Instant::now();
+        let height = || context.reader().tip().height;
         loop {
+            let height_before = height();
             // Subscribe before syncing, so that an event during the pass triggers the next one.
             let mut events = context.chain.subscribe();
             let should_rebroadcast = last_rebroadcast.elapsed() >= REBROADCAST_INTERVAL;
@@ -507,6 +621,7 @@ impl WalletService {
                 if pause.deadline() > tokio::time::Instant::now() {
                     pause.await;
                 }
+                wait_out_download(height_before, FAST_DOWNLOAD_INTERVAL, height).await;
             };
             tokio::select! {
                 () = cancel.cancelled() => return Ok(()),
@@ -520,6 +635,10 @@ impl WalletService {
 const MAX_SKIPPED_EVENTS: usize = 64;
 /// Minimum interval between sync passes, so that events are processed in batches.
 const MIN_SYNC_INTERVAL: Duration = Duration::from_millis(100);
+/// Blocks per interval from which idle wallets wait for a download to end: a quarter of the event
+/// log. With fewer, the log would retain large blocks for the waiting wallets.
+const FAST_DOWNLOAD_BLOCKS: u32 = 2_000;
+const FAST_DOWNLOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between rebroadcasts of inactive outgoing transactions.
 pub(super) const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -550,14 +669,14 @@ mod tests {
     fn mempool_spend_of_a_coin_confirmed_during_rescan_is_detected() {
         let node = Node::new();
         let address = node.call("getnewaddress", json!([]));
-        let (wallet, mut sync_state) = freshly_rescanned(&node);
+        let (mut wallet, mut sync_state) = freshly_rescanned(&node);
         node.call("generatetoaddress", json!([101, address]));
         let txid = node.call("sendtoaddress", json!([address, 1]));
         let txid: Txid = txid.as_str().expect("string").parse().expect("txid");
         let paid = RefCell::default();
         sync_state.load_mempool(&node.context.wallet_context(), &wallet, &paid);
-        let state = sync_state.process_events(&node.context.wallet_context(), &wallet, &paid);
-        assert_eq!(state, Progress::UpToDate);
+        let state = sync_state.process_events(&node.context.wallet_context(), &mut wallet, &paid);
+        assert_eq!(state.expect("database read"), Progress::UpToDate);
         let known = sync_state
             .tx_store
             .transaction(&txid)
@@ -570,13 +689,47 @@ mod tests {
     fn store_rescanned_to_a_fork_point_resumes_from_events() {
         let node = Node::new();
         let blocks = node.chain.extend(2);
-        let (wallet, mut sync_state) = freshly_rescanned(&node);
+        let (mut wallet, mut sync_state) = freshly_rescanned(&node);
         sync_state.tx_store.set_tip(blocks[0].hash(), 1);
         node.chain.extend(1);
         node.call("invalidateblock", json!([blocks[1].hash().to_string()]));
-        let state =
-            sync_state.process_events(&node.context.wallet_context(), &wallet, &RefCell::default());
-        assert_eq!(state, Progress::UpToDate);
+        let state = sync_state.process_events(
+            &node.context.wallet_context(),
+            &mut wallet,
+            &RefCell::default(),
+        );
+        assert_eq!(state.expect("database read"), Progress::UpToDate);
         assert_eq!(sync_state.tx_store.tip(), (blocks[0].hash(), 1));
+    }
+
+    #[tokio::test]
+    async fn idle_wallets_wait_only_for_a_fast_download() {
+        let mut heights = [100, 3_000, 30_000, 31_000, 60_000].into_iter();
+        for remaining in [4, 1] {
+            wait_out_download(0, Duration::ZERO, || heights.next().unwrap()).await;
+            assert_eq!(heights.len(), remaining);
+        }
+    }
+
+    #[test]
+    fn deep_reorg_leaves_nothing_in_memory_or_for_the_next_start() {
+        let node = Node::new();
+        let address = node.call("getnewaddress", json!([]));
+        node.call("unloadwallet", json!([""]));
+        let blocks = node.call("generatetoaddress", json!([40, address]));
+        let context = node.context.wallet_context();
+        let start = || {
+            let (mut wallet, mut state) = freshly_rescanned(&node);
+            let rows = state.tx_store.rows_in_memory();
+            state.save(&context, &mut wallet);
+            assert_eq!(state.tx_store.history().count(), 40);
+            assert!(state.tx_store.unconfirmed_txids().is_empty());
+            rows
+        };
+        start();
+        node.call("invalidateblock", json!([blocks[0]]));
+        let rows = start();
+        assert!(rows < 2 * 40, "{rows}");
+        assert_eq!(start(), 0);
     }
 }

@@ -15,13 +15,14 @@
 //! - Lines are appended under the wallet's write lock and fsynced. The next writer terminates a
 //!   line torn by a crash in a way that invalidates it.
 //! - Once the journal has doubled in size, the next outgoing transaction compacts it: the file is
-//!   rewritten atomically without the settled transactions.
+//!   rewritten atomically without the settled transactions. A node also compacts a large journal
+//!   once a good part of it has settled.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead, BufReader, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use quarry_core::primitives::{ChainId, PubkeyHash, Txid, sha256d};
+use quarry_core::primitives::{ChainId, Encode, PubkeyHash, Txid, sha256d};
 use quarry_core::util::log;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -240,14 +241,45 @@ impl Journal {
             let settled = |(of, sent): &&(ChainId, Outgoing)| *of == chain && is_settled(sent);
             let settled = self.state.sent.iter().rev().filter(settled);
             let settled: Vec<Txid> = settled.map(|(_, sent)| sent.txid).collect();
-            for txid in &settled {
-                self.state.sent.remove(&chain, txid);
-            }
-            self.rewrite(lock)?;
-            self.prune_pending = false;
+            self.prune(lock, chain, &settled)?;
         }
         let record = |sent| Entry::Sent(OutgoingRecord::of(chain, sent));
         self.append(lock, sent.iter().map(record).collect())
+    }
+
+    /// Returns the settled transactions if they are worth a rewrite: if the journal is large, and
+    /// they take up a quarter of it.
+    pub(crate) fn worth_pruning(
+        &self,
+        chain: ChainId,
+        is_settled: impl Fn(&Outgoing) -> bool,
+    ) -> Option<Vec<Txid>> {
+        if self.read < MIN_COMPACT_BYTES {
+            return None;
+        }
+        let (mut settled, mut hex_bytes) = (Vec::new(), 0);
+        for (of, sent) in self.state.sent.iter().rev() {
+            if *of == chain && is_settled(sent) {
+                settled.push(sent.txid);
+                hex_bytes += 2 * sent.tx.encoded_len() as u64;
+            }
+        }
+        (hex_bytes >= self.read / 4).then_some(settled)
+    }
+
+    /// Rewrites the journal without the transactions `settled`.
+    pub(crate) fn prune(
+        &mut self,
+        lock: &WriteLock,
+        chain: ChainId,
+        settled: &[Txid],
+    ) -> Result<(), WalletError> {
+        for txid in settled {
+            self.state.sent.remove(&chain, txid);
+        }
+        self.rewrite(lock)?;
+        self.prune_pending = false;
+        Ok(())
     }
 
     /// Marks outgoing transactions as abandoned.

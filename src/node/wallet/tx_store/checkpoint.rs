@@ -1,14 +1,15 @@
-//! Checkpoints: a store moves its confirmed tables to a database, and writes the rest of its state
+//! Checkpoints: a store moves its tables to a database, and writes the rest of its state
 //! in the same batch. It can then resume from there without a rescan.
 
 use std::collections::HashSet;
 
-use quarry_core::primitives::{BlockHash, Decode, Encode, PubkeyHash, Transaction};
+use quarry_core::primitives::{BlockHash, Decode, PubkeyHash, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
+use super::TxStore;
 use super::confirmed::Counters;
-use super::{BlockConflict, TxRecord, TxStore};
-use crate::storage::{AnyTable, DerivedBatch, StorageError, Table, TableDb};
+use super::unconfirmed::SeenOrder;
+use crate::storage::{AnyTable, DerivedBatch, Order, StorageError, Table, TableDb};
 
 /// Identifies the part of the wallet's history that a checkpoint includes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,17 +25,10 @@ struct Checkpoint {
     tip: (BlockHash, u32),
     counters: Counters,
     history: HistoryMark,
-    /// In the order first seen.
-    unconfirmed: Vec<UnconfirmedRow>,
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-struct UnconfirmedRow {
-    tx: Vec<u8>,
-    seen: u64,
-    abandoned: bool,
-    conflicts: Vec<BlockConflict>,
-    is_saved: bool,
+    missing_rewards: usize,
+    last_sequence: u64,
+    /// The unconfirmed transactions whose latest records the history lacks.
+    unsaved: HashSet<Txid>,
 }
 
 /// A table with one row.
@@ -43,7 +37,7 @@ type CheckpointTable = Table<b'C', 0, Checkpoint>;
 impl TxStore {
     /// Returns the number of rows that a checkpoint would move out of memory.
     pub(crate) fn rows_in_memory(&mut self) -> usize {
-        self.confirmed.tables().iter().map(|it| it.changes()).sum()
+        self.tables().map(|it| it.changes()).sum()
     }
 
     /// Writes a checkpoint to `db`, which must be empty or hold the store's previous checkpoint.
@@ -54,23 +48,18 @@ impl TxStore {
     ) -> Result<(), StorageError> {
         self.unsaved
             .retain(|txid| !self.confirmed.add_unsaved(txid));
-        let unconfirmed = self.unconfirmed.iter().map(|entry| UnconfirmedRow {
-            tx: entry.tx.to_bytes(),
-            seen: entry.view.seen,
-            abandoned: entry.abandoned,
-            conflicts: entry.conflicts.clone(),
-            is_saved: !self.unsaved.contains(&entry.view.txid),
-        });
         let checkpoint = Checkpoint {
             tip: self.tip,
             counters: self.confirmed.counters,
             history,
-            unconfirmed: unconfirmed.collect(),
+            missing_rewards: self.unconfirmed.rewards.count,
+            last_sequence: self.unconfirmed.last_sequence,
+            unsaved: self.unsaved.clone(),
         };
         let (mut table, mut batch) = (CheckpointTable::default(), DerivedBatch::default());
         table.insert([], checkpoint);
         table.write(&mut batch);
-        for table in self.confirmed.tables() {
+        for table in self.tables() {
             table.write(&mut batch);
         }
         db.commit(batch)?;
@@ -92,25 +81,30 @@ impl TxStore {
         store.attach(db);
         store.confirmed.counters = checkpoint.counters;
         store.free = store.confirmed.addresses().map(|(_, row)| row.units).sum();
-        for row in checkpoint.unconfirmed {
+        store.unconfirmed.rewards.count = checkpoint.missing_rewards;
+        let rows = store.unconfirmed.rows.clone();
+        for (key, row) in rows.range(SeenOrder::ALL_KEYS, Order::Ascending) {
+            let (order, row) = (SeenOrder::from_key(key), row.into_owned());
             let tx = Transaction::from_bytes(&row.tx).ok()?;
-            let txid = tx.txid();
-            let record = TxRecord {
-                tx: tx.into(),
-                seen: row.seen,
-                abandoned: row.abandoned,
-                conflicts: row.conflicts,
-            };
-            store.restore_unconfirmed(txid, record, owns);
-            if !row.is_saved {
-                store.unsaved.insert(txid);
-            }
+            let mut entry = store.take_or_new(&tx, tx.txid(), order.seen, owns);
+            entry.sequence = order.sequence;
+            (entry.abandoned, entry.conflicts) = (row.abandoned, row.conflicts);
+            store.put(entry);
         }
+        // The database has those rows already.
+        store.attach(db);
+        store.unconfirmed.last_sequence = checkpoint.last_sequence;
+        store.unsaved = checkpoint.unsaved;
         Some((store, checkpoint.history))
     }
 
+    fn tables(&mut self) -> impl Iterator<Item = &mut dyn AnyTable> {
+        let confirmed = self.confirmed.tables().into_iter();
+        confirmed.chain(self.unconfirmed.tables())
+    }
+
     fn attach(&mut self, db: &TableDb) {
-        for table in self.confirmed.tables() {
+        for table in self.tables() {
             table.attach(db);
         }
     }

@@ -4,7 +4,8 @@
 //! and what the wallet sent or abandoned. Its owner supplies the facts, with a
 //! predicate that identifies the wallet's addresses. Each [`TxStatus`] is derived from those facts
 //! by one rule, in `status`, and balances and coins follow from the statuses. A store is in
-//! memory, until a node moves its confirmed transactions to disk (`checkpoint`).
+//! memory, until a node moves its confirmed transactions and missing rewards to disk
+//! (`checkpoint`).
 //!
 //! # Invariants
 //! - A transaction is never removed. It is either in `confirmed` or in `unconfirmed`.
@@ -14,6 +15,7 @@
 mod checkpoint;
 mod confirmed;
 mod funds;
+mod missing_rewards;
 mod queries;
 mod records;
 mod status;
@@ -32,7 +34,7 @@ use quarry_core::primitives::{Block, BlockHash, OutPoint, PubkeyHash, Transactio
 pub use queries::{ListedCoin, WalletBalances};
 pub(crate) use records::{BlockConflict, TxRecord};
 pub use transaction::{Payee, TxStatus, WalletTx};
-use transaction::{credits, inputs};
+use transaction::{UNCONFIRMED, credits, inputs};
 pub(crate) use unconfirmed::MissingAncestor;
 use unconfirmed::{Entry, Unconfirmed};
 
@@ -102,14 +104,20 @@ impl TxStore {
                     index,
                     time: block.header.time,
                 };
-                self.confirm(tx, place, owns);
+                self.confirm(tx, place, height, owns);
             }
             self.record_double_spends(tx, (hash, height));
         }
         self.tip = (hash, height);
     }
 
-    fn confirm(&mut self, tx: &Transaction, place: TxStatus, owns: &dyn Fn(&PubkeyHash) -> bool) {
+    fn confirm(
+        &mut self,
+        tx: &Transaction,
+        place: TxStatus,
+        height: u32,
+        owns: &dyn Fn(&PubkeyHash) -> bool,
+    ) {
         let txid = tx.txid();
         if self.confirmed.contains(&txid) {
             return;
@@ -120,14 +128,23 @@ impl TxStore {
         if let Some(before) = &before {
             known.copy_metadata(tx, &before.view);
         }
-        if before.is_none_or(|before| before.abandoned) {
+        if before.as_ref().is_none_or(|before| before.abandoned) {
             self.unsaved.insert(txid);
         }
         let (spent, made) = self.unreserved_values(&known);
         self.free = self.free.saturating_sub(spent) + made;
         self.confirmed.push(&known);
         self.remove_mempool_tx(&txid);
-        self.update(self.unconfirmed.children(txid).collect());
+        let children = match before {
+            Some(before) if known.is_coinbase && before.view.credits == known.credits => {
+                let reward = Some(MissingAncestor::reward(known.seen));
+                let lacks_later_reward = |child: &Entry| child.missing > reward;
+                self.unconfirmed
+                    .move_reward(txid, height, lacks_later_reward)
+            }
+            _ => self.unconfirmed.children(txid).collect(),
+        };
+        self.update(children);
     }
 
     /// Records that `tx`, in `block`, conflicts with the unconfirmed spenders of its inputs.
@@ -197,13 +214,20 @@ impl TxStore {
             }
         }
         let mut invalid = Vec::new();
-        for known in undone.into_iter().rev() {
+        for mut known in undone.into_iter().rev() {
             if let TxStatus::Block { index, .. } = known.place
                 && let Some(tx) = block.transactions.get(index as usize)
             {
-                affected.push(known.txid);
                 if known.is_coinbase {
-                    invalid.extend(self.unconfirmed.children(known.txid));
+                    known.place = TxStatus::Abandoned;
+                    let reward = Some(MissingAncestor::reward(known.seen));
+                    let is_lost = |child: &Entry| child.abandoned && child.missing >= reward;
+                    invalid.extend(
+                        self.unconfirmed
+                            .move_reward(known.txid, UNCONFIRMED, is_lost),
+                    );
+                } else {
+                    affected.push(known.txid);
                 }
                 let entry = self.unconfirmed.new_entry(Arc::new(tx.clone()), known);
                 self.put(entry);
@@ -340,7 +364,12 @@ impl TxStore {
     ) -> Entry {
         // The credits of a known transaction change if the wallet has gained addresses.
         let credits = credits(tx, txid, owns);
-        let mut view = WalletTx::new(tx, txid, TxStatus::Sent, credits, self.debits(tx));
+        let place = if tx.is_coinbase() {
+            TxStatus::Abandoned
+        } else {
+            TxStatus::Sent
+        };
+        let mut view = WalletTx::new(tx, txid, place, credits, self.debits(tx));
         if let Some(entry) = self.take(&txid) {
             view.copy_metadata(tx, &entry.view);
             return Entry { view, ..entry };

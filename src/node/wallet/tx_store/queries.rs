@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
 
@@ -170,7 +171,8 @@ impl TxStore {
                 Some(_) => {}
             }
         }
-        highest
+        // A missing reward has no height.
+        highest.min(self.tip.1.saturating_add(1))
     }
 
     /// Returns the number of confirmed transactions of an address and its confirmed coins, or
@@ -226,7 +228,7 @@ impl TxStore {
     /// Returns a wallet output, whatever the status of its transaction and whether spent or not.
     #[must_use]
     pub fn output(&self, point: &OutPoint) -> Option<Coin> {
-        let Some(entry) = self.unconfirmed.get(&point.txid) else {
+        let Some(entry) = self.unconfirmed.find(&point.txid) else {
             return self.confirmed.output(point);
         };
         let credits = &entry.view.credits;
@@ -379,16 +381,19 @@ impl TxStore {
     /// inputs and outputs.
     #[must_use]
     pub fn transaction(&self, txid: &Txid) -> Option<Cow<'_, WalletTx>> {
-        let unconfirmed = self.unconfirmed.get(txid).map(|it| Cow::Borrowed(&it.view));
-        unconfirmed.or_else(|| self.confirmed.get(txid).map(Cow::Owned))
+        match self.unconfirmed.find(txid) {
+            Some(Cow::Borrowed(entry)) => Some(Cow::Borrowed(&entry.view)),
+            Some(Cow::Owned(entry)) => Some(Cow::Owned(entry.view)),
+            None => self.confirmed.get(txid).map(Cow::Owned),
+        }
     }
 
     /// Returns the content of a wallet transaction that is not confirmed.
-    pub(crate) fn unconfirmed_tx(&self, txid: &Txid) -> Option<&Transaction> {
-        self.unconfirmed.get(txid).map(|entry| &*entry.tx)
+    pub(crate) fn unconfirmed_tx(&self, txid: &Txid) -> Option<Arc<Transaction>> {
+        self.unconfirmed.find(txid).map(|it| Arc::clone(&it.tx))
     }
 
-    /// Returns the transactions that are not confirmed, in the order first seen.
+    /// Returns the transactions that are not confirmed, except rewards, in the order first seen.
     pub(crate) fn unconfirmed_txids(&self) -> Vec<Txid> {
         self.unconfirmed.iter().map(|it| it.view.txid).collect()
     }
@@ -421,7 +426,7 @@ impl TxStore {
     /// Returns the status of a wallet transaction.
     #[must_use]
     pub fn status(&self, txid: &Txid) -> Option<TxStatus> {
-        let unconfirmed = self.unconfirmed.get(txid).map(|it| it.view.place);
+        let unconfirmed = self.unconfirmed.find(txid).map(|it| it.view.place);
         unconfirmed.or_else(|| self.confirmed.status(txid))
     }
 
@@ -441,7 +446,7 @@ impl TxStore {
     /// newest first. Inactive, abandoned and conflicted transactions are merged among the confirmed
     /// ones by time.
     pub fn newest_first(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
-        let unconfirmed = self.unconfirmed.iter().rev().map(|entry| &entry.view);
+        let unconfirmed = self.unconfirmed.views(Order::Descending);
         let mut inactive = unconfirmed
             .filter(|tx| tx.place != TxStatus::Mempool)
             .peekable();
@@ -452,7 +457,7 @@ impl TxStore {
                 _ => tx.seen,
             });
             if inactive.peek().map(|tx| tx.seen) > next {
-                inactive.next().map(Cow::Borrowed)
+                inactive.next()
             } else {
                 confirmed.next().map(Cow::Owned)
             }
@@ -467,7 +472,7 @@ impl TxStore {
             .confirmed
             .since(height, Order::Ascending)
             .map(Cow::Owned);
-        confirmed.chain(self.unconfirmed.iter().map(|it| Cow::Borrowed(&it.view)))
+        confirmed.chain(self.unconfirmed.views(Order::Ascending))
     }
 }
 

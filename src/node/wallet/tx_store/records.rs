@@ -64,23 +64,16 @@ impl TxStore {
                 self.unsaved.insert(txid);
             }
             Some(status) => self.mark_saved(&txid, &status),
-            None if self.touches(&record.tx, owns) => self.restore_unconfirmed(txid, record, owns),
+            None if self.touches(&record.tx, owns) => {
+                let mut entry = self.take_or_new(&record.tx, txid, record.seen, owns);
+                entry.view.seen = record.seen;
+                (entry.abandoned, entry.conflicts) = (record.abandoned, record.conflicts);
+                self.put(entry);
+                self.unsaved.remove(&txid);
+            }
             // The wallet file may be older than its history, and lack some keys.
             None => {}
         }
-    }
-
-    pub(super) fn restore_unconfirmed(
-        &mut self,
-        txid: Txid,
-        record: TxRecord,
-        owns: &dyn Fn(&PubkeyHash) -> bool,
-    ) {
-        let mut entry = self.take_or_new(&record.tx, txid, record.seen, owns);
-        entry.view.seen = record.seen;
-        (entry.abandoned, entry.conflicts) = (record.abandoned, record.conflicts);
-        self.put(entry);
-        self.unsaved.remove(&txid);
     }
 
     /// Derives the statuses after the last record. An outdated record must not count, because
@@ -104,7 +97,7 @@ impl TxStore {
                 Some(TxStatus::Block { height, index, .. }) => Some((height, index)),
                 _ => None,
             };
-            (self.unconfirmed.get(txid).map(|it| it.order()), position)
+            (self.unconfirmed.find(txid).map(|it| it.order()), position)
         });
         let all = txids.iter().filter_map(|txid| self.transaction(txid));
         all.map(Cow::into_owned).collect()
@@ -137,7 +130,7 @@ impl TxStore {
                 conflicts: Vec::new(),
             }));
         }
-        Ok(self.unconfirmed.get(&known.txid).map(|entry| TxRecord {
+        Ok(self.unconfirmed.find(&known.txid).map(|entry| TxRecord {
             tx: Arc::clone(&entry.tx),
             seen: entry.view.seen,
             abandoned: entry.abandoned,

@@ -54,8 +54,13 @@ impl TxStore {
             let (is_reward, seen) = (view.is_coinbase, view.seen);
             (*missing).max(is_missing.then_some(MissingAncestor { is_reward, seen }))
         };
-        let latest = self.unconfirmed.parents(entry).filter_map(of_parent).max();
-        latest.filter(|_| !self.mempool.contains_key(&entry.view.txid))
+        if self.mempool.contains_key(&entry.view.txid) {
+            return None;
+        }
+        let rewards = inputs(&entry.tx).filter_map(|it| self.unconfirmed.rewards.order(&it.txid));
+        let rewards = rewards.map(|order| MissingAncestor::reward(order.seen));
+        let others = self.unconfirmed.parents(entry).filter_map(of_parent);
+        rewards.chain(others).max()
     }
 
     /// Returns a transaction's missing ancestor, and whether the transaction is abandoned for good.

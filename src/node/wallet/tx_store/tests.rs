@@ -7,7 +7,8 @@ use quarry_core::primitives::{
     Amount, BlockHash, OutPoint, PubkeyHash, Script, Transaction, TxIn, TxOut, Txid,
 };
 
-use super::TxStore;
+use super::{TxStatus, TxStore};
+use crate::wallet::testing::transaction;
 
 thread_local! {
     /// Counts the passes over the inputs of a transaction.
@@ -48,4 +49,49 @@ fn passes(inputs: u32) -> usize {
 #[test]
 fn passes_over_the_inputs_do_not_grow_with_their_number() {
     assert_eq!(passes(600), passes(2));
+}
+
+/// Loses and regains the rewards that a transaction merges.
+fn passes_over_merge(rewards: u32) -> usize {
+    let block = |height| {
+        let mut block = ChainSpec::regtest().genesis_block();
+        block.header.time = height;
+        block.transactions = vec![transaction(
+            &[OutPoint::NULL],
+            [(PubkeyHash::ZERO, 1)],
+            height,
+        )];
+        (height, block)
+    };
+    let blocks: Vec<_> = (1..=rewards).map(block).collect();
+    let txids = blocks.iter().map(|(_, block)| block.transactions[0].txid());
+    let points: Vec<_> = txids.map(|txid| OutPoint { txid, vout: 0 }).collect();
+    let merge = transaction(&points, [(PubkeyHash::ZERO, 1)], 0);
+    let connect = |store: &mut TxStore| {
+        for (height, block) in &blocks {
+            store.connect(block.hash(), *height, block, &|_| true);
+        }
+    };
+    let passes = |is_merged: bool| {
+        let mut store = TxStore::new(BlockHash::ZERO, 0, 1);
+        connect(&mut store);
+        if is_merged {
+            store.add_sent_tx(&merge, merge.txid(), 0, false, &|_| true);
+        }
+        for (height, block) in blocks.iter().rev() {
+            store.disconnect(&block.hash(), *height, block);
+        }
+        connect(&mut store);
+        assert_eq!(
+            store.status(&merge.txid()),
+            is_merged.then_some(TxStatus::Abandoned)
+        );
+        PASSES.take()
+    };
+    passes(true) - passes(false)
+}
+
+#[test]
+fn passes_over_a_merge_do_not_grow_with_its_missing_rewards() {
+    assert_eq!(passes_over_merge(50), passes_over_merge(2));
 }

@@ -1,13 +1,19 @@
 //! The wallet's unconfirmed transactions. Dead ones accumulate without limit, so each frequent
-//! query has an index.
+//! query has an index. Rewards are in [`MissingRewards`], and the others are in memory.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use quarry_core::primitives::{OutPoint, Transaction, Txid};
+use itertools::{Either, Itertools};
+use quarry_core::primitives::{Encode, OutPoint, Transaction, Txid};
+use serde::{Deserialize, Serialize};
 
+use super::missing_rewards::MissingRewards;
 use super::records::BlockConflict;
 use super::transaction::{TxStatus, WalletTx, inputs};
+use crate::storage::{AnyTable, Order, Table};
 
 /// An unconfirmed transaction and the facts about it.
 #[derive(Debug, Clone)]
@@ -34,12 +40,63 @@ pub(crate) struct MissingAncestor {
     pub(crate) seen: u64,
 }
 
+impl MissingAncestor {
+    pub(super) const fn reward(seen: u64) -> Self {
+        Self {
+            is_reward: true,
+            seen,
+        }
+    }
+}
+
 /// Sorts transactions in the order first seen.
-type Order = (u64, u64);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct SeenOrder {
+    pub(super) seen: u64,
+    pub(super) sequence: u64,
+}
+
+impl SeenOrder {
+    pub(super) const ALL_KEYS: RangeInclusive<[u8; 16]> = [0; 16]..=[0xff; 16];
+
+    pub(super) fn key(self) -> [u8; 16] {
+        ((u128::from(self.seen) << 64) | u128::from(self.sequence)).to_be_bytes()
+    }
+
+    pub(super) const fn from_key(key: [u8; 16]) -> Self {
+        let key = u128::from_be_bytes(key);
+        Self {
+            seen: (key >> 64) as u64,
+            sequence: key as u64,
+        }
+    }
+}
+
+/// The facts of an [`Entry`], from which a store resumes.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct EntryRow {
+    pub(super) tx: Vec<u8>,
+    pub(super) abandoned: bool,
+    pub(super) conflicts: Vec<BlockConflict>,
+}
 
 impl Entry {
-    pub(super) const fn order(&self) -> Order {
-        (self.view.seen, self.sequence)
+    pub(super) const fn new(tx: Arc<Transaction>, view: WalletTx, sequence: u64) -> Self {
+        Self {
+            tx,
+            view,
+            sequence,
+            abandoned: false,
+            conflicts: Vec::new(),
+            missing: None,
+        }
+    }
+
+    pub(super) const fn order(&self) -> SeenOrder {
+        SeenOrder {
+            seen: self.view.seen,
+            sequence: self.sequence,
+        }
     }
 
     pub(super) fn reserved_inputs(&self) -> impl Iterator<Item = OutPoint> {
@@ -49,39 +106,49 @@ impl Entry {
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Unconfirmed {
+    pub(super) rewards: MissingRewards,
     entries: HashMap<Txid, Entry>,
-    all: BTreeMap<Order, Txid>,
-    in_mempool: BTreeMap<Order, Txid>,
-    inactive_outgoing: BTreeMap<Order, Txid>,
+    /// A copy of `entries` by [`SeenOrder`], so that a checkpoint writes only those that changed.
+    pub(super) rows: Table<b'E', 16, EntryRow>,
+    all: BTreeMap<SeenOrder, Txid>,
+    in_mempool: BTreeMap<SeenOrder, Txid>,
+    inactive_outgoing: BTreeMap<SeenOrder, Txid>,
     /// The outgoing transactions that are abandoned or conflicted.
-    dead_outgoing: BTreeMap<Order, Txid>,
+    dead_outgoing: BTreeMap<SeenOrder, Txid>,
     /// Every input, with the transaction that spends it.
     spends: BTreeSet<(OutPoint, Txid)>,
     /// The spender of each [`BlockConflict`], with the transaction that it conflicts with.
     double_spends: BTreeSet<(Txid, Txid)>,
-    last_sequence: u64,
+    pub(super) last_sequence: u64,
 }
 
 impl Unconfirmed {
+    pub(super) fn tables(&mut self) -> [&mut dyn AnyTable; 3] {
+        let [rewards, orders] = self.rewards.tables();
+        [rewards, orders, &mut self.rows]
+    }
+
     pub(super) const fn next_sequence(&mut self) -> u64 {
         self.last_sequence += 1;
         self.last_sequence
     }
 
     pub(super) const fn new_entry(&mut self, tx: Arc<Transaction>, view: WalletTx) -> Entry {
-        Entry {
-            tx,
-            view,
-            sequence: self.next_sequence(),
-            abandoned: false,
-            conflicts: Vec::new(),
-            missing: None,
-        }
+        Entry::new(tx, view, self.next_sequence())
     }
 
     /// Adds a transaction, which must not be stored already.
     pub(super) fn insert(&mut self, entry: Entry) {
+        if MissingRewards::can_hold(&entry) {
+            return self.rewards.insert(&entry);
+        }
         let (txid, order) = (entry.view.txid, entry.order());
+        let row = EntryRow {
+            tx: entry.tx.to_bytes(),
+            abandoned: entry.abandoned,
+            conflicts: entry.conflicts.clone(),
+        };
+        self.rows.insert(order.key(), row);
         self.all.insert(order, txid);
         if entry.view.place == TxStatus::Mempool {
             self.in_mempool.insert(order, txid);
@@ -99,7 +166,10 @@ impl Unconfirmed {
     }
 
     pub(super) fn remove(&mut self, txid: &Txid) -> Option<Entry> {
-        let entry = self.entries.remove(txid)?;
+        let Some(entry) = self.entries.remove(txid) else {
+            return self.rewards.remove(txid);
+        };
+        self.rows.remove(entry.order().key());
         self.all.remove(&entry.order());
         self.in_mempool.remove(&entry.order());
         self.inactive_outgoing.remove(&entry.order());
@@ -113,15 +183,64 @@ impl Unconfirmed {
         Some(entry)
     }
 
+    /// Returns a transaction other than a reward.
     pub(super) fn get(&self, txid: &Txid) -> Option<&Entry> {
         self.entries.get(txid)
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.entries.len()
+    /// Returns any transaction, which may read the disk.
+    pub(super) fn find(&self, txid: &Txid) -> Option<Cow<'_, Entry>> {
+        let in_memory = self.get(txid).map(Cow::Borrowed);
+        in_memory.or_else(|| self.rewards.get(txid).map(Cow::Owned))
     }
 
-    /// Iterates oldest first, as do the next three methods.
+    pub(super) fn len(&self) -> usize {
+        self.entries.len() + self.rewards.count
+    }
+
+    /// Gives the outputs of `reward` a new height in the debits of its children, and returns the
+    /// children whose status must be derived again: all but those that `is_unaffected` accepts.
+    /// Otherwise each of the hundreds of rewards that a transaction merges would cause a lookup of
+    /// all the others.
+    pub(super) fn move_reward(
+        &mut self,
+        reward: Txid,
+        height: u32,
+        is_unaffected: impl Fn(&Entry) -> bool,
+    ) -> Vec<Txid> {
+        let mut children: Vec<Txid> = self.children(reward).unique().collect();
+        children.retain(|txid| {
+            let Some(child) = self.entries.get_mut(txid).filter(|it| is_unaffected(it)) else {
+                return true;
+            };
+            for (_, coin) in child
+                .view
+                .debits
+                .iter_mut()
+                .filter(|it| it.0.txid == reward)
+            {
+                coin.height = height;
+            }
+            false
+        });
+        children
+    }
+
+    /// Iterates over all transactions by the time first seen.
+    pub(super) fn views(&self, order: Order) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+        let others = match order {
+            Order::Ascending => Either::Left(self.iter()),
+            Order::Descending => Either::Right(self.iter().rev()),
+        };
+        let others = others.map(|it| (it.order(), Cow::Borrowed(&it.view)));
+        let rewards = self.rewards.iter(order);
+        let rewards = rewards.map(|it| (it.order(), Cow::Owned(it.view)));
+        let is_ascending = order == Order::Ascending;
+        let all = others.merge_by(rewards, move |one, other| (one.0 < other.0) == is_ascending);
+        all.map(|(_, view)| view)
+    }
+
+    /// Iterates oldest first and without rewards, as do the next three methods.
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Entry> {
         self.all.values().map(|txid| &self.entries[txid])
     }
@@ -152,6 +271,7 @@ impl Unconfirmed {
         spends.map_while(move |(spent, child)| (spent.txid == txid).then_some(*child))
     }
 
+    /// Returns the unconfirmed parents other than rewards.
     pub(super) fn parents(&self, entry: &Entry) -> impl Iterator<Item = &Entry> {
         inputs(&entry.tx).filter_map(|point| self.get(&point.txid))
     }

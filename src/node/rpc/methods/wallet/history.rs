@@ -3,9 +3,7 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 
-use quarry_core::primitives::{
-    BlockHash, ChainId, Encode, PubkeyHash, SEQUENCE_FINAL, Transaction,
-};
+use quarry_core::primitives::{ChainId, Encode, PubkeyHash, SEQUENCE_FINAL, Transaction};
 use serde_json::{Map, Value, json};
 
 use super::options::INCLUDE_WATCHONLY;
@@ -146,8 +144,9 @@ impl<'a, 'w> View<'a, 'w> {
         tx.is_outgoing() && self.label_of(payee).is_none()
     }
 
-    /// The history entries of a transaction, sends before receives as in Bitcoin Core.
-    fn entries(&self, tx: &WalletTx, with_common: bool) -> Vec<Map<String, Value>> {
+    /// The history entries of a transaction, sends before receives as in Bitcoin Core. They lack
+    /// the common fields.
+    fn entries(&self, tx: &WalletTx) -> Vec<Map<String, Value>> {
         let mut entries = Vec::new();
         let rendered: Vec<&Payee> = tx
             .credits
@@ -197,11 +196,19 @@ impl<'a, 'w> View<'a, 'w> {
         for entry in &mut entries {
             let is_abandoned = tx.place == TxStatus::Abandoned;
             entry.insert("abandoned".into(), json!(is_abandoned));
-            if with_common {
-                self.put_common(entry, tx);
-            }
         }
         entries
+    }
+
+    /// Completes an entry and serializes it. Text takes a fraction of the memory of a [`Value`].
+    fn render(&self, mut entry: Map<String, Value>, tx: &WalletTx) -> String {
+        self.put_common(&mut entry, tx);
+        Value::Object(entry).to_string()
+    }
+
+    fn rendered_entries(&self, tx: &WalletTx) -> Vec<String> {
+        let entries = self.entries(tx).into_iter();
+        entries.map(|entry| self.render(entry, tx)).collect()
     }
 
     fn parent_descriptor(&self, hash: &PubkeyHash) -> Option<String> {
@@ -288,7 +295,7 @@ impl<'a, 'w> View<'a, 'w> {
         let Some(whole) = self.open.tx_store.unconfirmed_tx(&tx.txid) else {
             return "no";
         };
-        if signals(whole) {
+        if signals(&whole) {
             return "yes";
         }
         if tx.place != TxStatus::Mempool {
@@ -319,23 +326,26 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
     let count = usize::try_from(count);
     let count = count.map_err(|_| RpcError::invalid_parameter("Negative count"))?;
     let skip = usize::try_from(skip);
-    let skip = skip.map_err(|_| RpcError::invalid_parameter("Negative from"))?;
+    let mut skip = skip.map_err(|_| RpcError::invalid_parameter("Negative from"))?;
     call.wallet()?.with_synced(|open| {
         let view = View::new(call, open, label);
-        let wanted = count.saturating_add(skip);
-        // Collect entries newest first until there are enough, then reverse.
-        let mut newest: Vec<Value> = Vec::new();
+        let mut newest = Vec::new();
         for tx in open.tx_store.newest_first() {
-            if newest.len() >= wanted {
+            if newest.len() == count {
                 break;
             }
-            let entries = view.entries(&tx, true).into_iter().rev();
-            newest.extend(entries.map(Value::Object));
+            let entries = view.entries(&tx);
+            let skipped = skip.min(entries.len());
+            skip -= skipped;
+            let wanted = entries
+                .into_iter()
+                .rev()
+                .skip(skipped)
+                .take(count - newest.len());
+            newest.extend(wanted.map(|entry| view.render(entry, &tx)));
         }
-        newest.truncate(wanted);
-        let mut listed: Vec<Value> = newest.into_iter().skip(skip).collect();
-        listed.reverse();
-        Ok(Value::Array(listed))
+        let listed = join_with_commas(newest.into_iter().rev());
+        call.raw_result(wrap_in_place("[", listed, "]"))
     })
 }
 
@@ -360,9 +370,8 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
         let mut view = View::new(call, open, call.args.text("label"));
         view.include_change = call.args.boolean("include_change").unwrap_or(false);
         // Walk back from the given block to the active chain.
-        let mut stale_blocks: Vec<BlockHash> = Vec::new();
-        let mut at = since;
-        let mut fork = None;
+        view.include_conflicted = true;
+        let (mut at, mut fork, mut removed) = (since, None, Vec::new());
         while let Some(hash) = at {
             let info = reader.header_info(&hash);
             let info = info.ok_or_else(|| RpcError::not_found("Block not found"))?;
@@ -370,39 +379,35 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
                 fork = Some(info.height);
                 break;
             }
-            stale_blocks.push(hash);
+            if include_removed {
+                let unreadable =
+                    || RpcError::new(code::INTERNAL_ERROR, "Can't read block from disk");
+                let block = db_read(reader.block(&hash))?.ok_or_else(unreadable)?;
+                let known = block
+                    .transactions
+                    .iter()
+                    .filter_map(|tx| open.tx_store.transaction(&tx.txid()));
+                removed.extend(known.flat_map(|tx| view.rendered_entries(&tx)));
+            }
             at = Some(info.header.prev_block);
         }
+        view.include_conflicted = false;
         let first = fork.map_or(0, |height| height.saturating_add(1));
         let newer = open.tx_store.history_since(first);
         // Conflicts at or below the fork point were reported by an earlier call.
         let newer = newer.filter(|tx| fork.is_none_or(|height| !conflicts_at_or_below(tx, height)));
-        let entries = newer.flat_map(|tx| view.entries(&tx, true));
-        let transactions = join_with_commas(entries.map(|entry| Value::Object(entry).to_string()));
-        view.include_conflicted = true;
-        let mut removed = Vec::new();
-        for hash in stale_blocks.iter().filter(|_| include_removed) {
-            let block = db_read(reader.block(hash))?;
-            let block = block
-                .ok_or_else(|| RpcError::new(code::INTERNAL_ERROR, "Can't read block from disk"))?;
-            for tx in &block.transactions {
-                let known = open.tx_store.transaction(&tx.txid());
-                let entries = known.iter().flat_map(|tx| view.entries(tx, true));
-                removed.extend(entries.map(Value::Object));
-            }
+        let mut lists = join_with_commas(newer.flat_map(|tx| view.rendered_entries(&tx)));
+        if include_removed {
+            lists.push_str(r#"],"removed":["#);
+            lists.push_str(&join_with_commas(removed));
         }
         // Use the store's tip rather than the chain's, so that newer blocks are reported next time.
         let (tip, height) = open.tx_store.tip();
         let height = height.saturating_add(1).saturating_sub(target);
         let last = reader.ancestor(&tip, height);
-        let removed = if include_removed {
-            format!(",\"removed\":{}", Value::Array(removed))
-        } else {
-            String::new()
-        };
         let last = last.unwrap_or(tip);
-        let end = format!(r#"]{removed},"lastblock":"{last}"}}"#);
-        call.raw_result(wrap_in_place(r#"{"transactions":["#, transactions, &end))
+        let end = format!(r#"],"lastblock":"{last}"}}"#);
+        call.raw_result(wrap_in_place(r#"{"transactions":["#, lists, &end))
     })
 }
 
@@ -430,7 +435,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
             fields.insert("fee".into(), signed_amount(-fee));
         }
         view.put_common(&mut fields, &tx);
-        let details = view.entries(&tx, false).into_iter().map(Value::Object);
+        let details = view.entries(&tx).into_iter().map(Value::Object);
         fields.insert("details".into(), details.collect());
         if let Some(whole) = wallet_transaction(&call.wallet_context(), open, &txid)? {
             fields.insert("hex".into(), json!(hex::encode(whole.to_bytes())));

@@ -84,10 +84,16 @@ pub(crate) const LISTRECEIVEDBYLABEL: Method = Method {
 fn received(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
+    needs_txids: impl Fn(&PubkeyHash) -> bool,
 ) -> Result<BTreeMap<PubkeyHash, Received>, RpcError> {
     let least: i64 = call.args.integer("minconf")?.unwrap_or(1);
     let immature = call.args.boolean("include_immature_coinbase");
-    Ok(received_totals(open, least, immature.unwrap_or(false)))
+    Ok(received_totals(
+        open,
+        least,
+        immature.unwrap_or(false),
+        needs_txids,
+    ))
 }
 
 /// Formats a received total, capped at `MAX_MONEY`. It includes spent outputs, so it can exceed the
@@ -105,7 +111,7 @@ fn getreceivedbyaddress(call: &Call<'_>) -> RpcResult {
                 "Address not found in wallet",
             ));
         }
-        let all = received(call, open)?;
+        let all = received(call, open, |_| false)?;
         Ok(units(all.get(&hash).map_or(0, |sum| sum.units)))
     })
 }
@@ -116,7 +122,7 @@ fn getreceivedbylabel(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_synced(|open| {
         let labelled = labelled(open.wallet, coin_type);
         let mut with_label = labelled.iter().filter(|(_, (label, _))| label == wanted);
-        let all = received(call, open)?;
+        let all = received(call, open, |_| false)?;
         let sums = with_label.clone().filter_map(|(hash, _)| all.get(hash));
         let sum = sums.map(|sum| sum.units).sum();
         match with_label.next() {
@@ -144,12 +150,12 @@ fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult {
         None => None,
     };
     call.wallet()?.with_synced(|open| {
-        let all = received(call, open)?;
-        let labelled = labelled(open.wallet, spec.coin_type);
-        let own = labelled.iter().filter(|(_, (_, is_own))| *is_own);
+        let mut listed = labelled(open.wallet, spec.coin_type);
+        listed.retain(|hash, (_, is_own)| *is_own && filter.is_none_or(|wanted| wanted == *hash));
+        let all = received(call, open, |hash| listed.contains_key(hash))?;
         let nothing = Received::default();
-        let rendered = own
-            .filter(|(hash, _)| filter.is_none_or(|wanted| wanted == **hash))
+        let rendered = listed
+            .iter()
             .map(|(hash, (label, _))| (hash, label, all.get(hash)))
             .filter(|(_, _, sum)| sum.is_some() || with_empty)
             .map(|(hash, label, sum)| {
@@ -170,7 +176,7 @@ fn listreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let with_empty = call.args.boolean("include_empty").unwrap_or(false);
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
-        let all = received(call, open)?;
+        let all = received(call, open, |_| false)?;
         let mut by_label: BTreeMap<String, Option<(u64, i64)>> = BTreeMap::new();
         for (hash, (label, is_own)) in labelled(open.wallet, coin_type) {
             if !is_own {

@@ -18,8 +18,9 @@ use crate::rpc::methods::raw_transactions::psbt::finalize_all;
 use crate::rpc::methods::util::ESTIMATE_MODE;
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::spend::coin_selection::INPUT_BYTES;
 use crate::wallet::spend::tx_builder::{SEQUENCE_LOCKED, SEQUENCE_REPLACEABLE};
-use crate::wallet::{self, PaymentError, PreparedTransaction, Psbt, WalletCoin};
+use crate::wallet::{PaymentError, PreparedTransaction, Psbt, WalletCoin};
 use crate::wallet_service::spend::{SpendRequest, TxMetadata};
 use crate::wallet_service::{OpenWallet, spend};
 
@@ -153,17 +154,18 @@ fn sendall(call: &Call<'_>) -> RpcResult {
     let context = call.wallet_context();
     call.wallet()?.with_synced(|open| {
         check_not_locked(open)?;
-        let mut coins = if has_inputs {
+        let coins = if has_inputs {
             let coins = inputs
                 .iter()
                 .map(|it| unspent_coin(open, &it.previous_output));
             coins.collect::<Result<_, _>>()?
         } else {
-            spend::spendable(open, open.tx_store.unspent_with(allowed, None), false)
+            let send_max = options.boolean("send_max").unwrap_or(false);
+            let input_fee = send_max.then(|| rate.fee(INPUT_BYTES)).transpose()?;
+            let found = open.tx_store.unspent_with(allowed, None);
+            let found = found.filter(|it| input_fee.is_none_or(|fee| it.coin.value > fee));
+            spend::coins_to_sweep(open, found, to.len())?
         };
-        if options.boolean("send_max").unwrap_or(false) {
-            coins = wallet::worth_spending(coins, rate)?;
-        }
         let sweep = SpendRequest::sweep(&context, coins, &to, rate);
         let request = SpendRequest {
             lock_time,

@@ -218,3 +218,18 @@ fn replaced_transaction_keeps_its_position_in_the_history() {
     assert_eq!(ids.len(), 5);
     assert_eq!((ids[2], ids[4]), (&first, &raised));
 }
+
+#[test]
+fn pages_of_the_history_may_begin_and_end_within_a_transaction() {
+    let node = Node::new();
+    let mine = node.mine_to_wallet("", 2);
+    node.call("sendtoaddress", json!([mine, 1]));
+    let all = node.call("listtransactions", json!([]));
+    let all = all.as_array().unwrap();
+    assert_eq!(all.len(), 4);
+    for (count, skip) in [(0, 0), (1, 0), (2, 1), (9, 3), (1, 9)] {
+        let end = all.len().saturating_sub(skip);
+        let page = node.call("listtransactions", json!(["*", count, skip]));
+        assert_eq!(page, json!(all[end.saturating_sub(count)..end]));
+    }
+}

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::chain::testing::{coinbase_coin, key, key_hash, pay};
 use crate::rpc::tests::Node;
+use crate::wallet::{LOOKAHEAD, Wallet};
 
 const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
@@ -79,6 +80,60 @@ fn wallet_resumes_from_its_index_even_after_a_reorg() {
         state
     };
     assert_eq!(sorted(state(&node)), sorted(resumed));
+}
+
+#[test]
+fn rewards_of_a_lost_branch_stay_listed_and_return() {
+    let node = Node::new();
+    node.mine_to_wallet("", 30);
+    let (before, first) = (state(&node), node.chain.reader().hash_at(1));
+    let get = || node.call("gettransaction", json!([before[2][0]["txid"]]));
+    let confirmed = get();
+    node.call("invalidateblock", json!([first]));
+    let lost = state(&node);
+    assert_eq!(lost[2].as_array().unwrap().len(), 30);
+    assert_eq!(reload_after(&node, || ()), lost);
+    assert_eq!(get()["details"][0]["category"], "orphan");
+    assert_eq!(get()["hex"], confirmed["hex"]);
+    node.call("reconsiderblock", json!([first]));
+    assert_eq!(state(&node), before);
+}
+
+#[test]
+fn addresses_beyond_the_lookahead_are_discovered_without_a_rebuild() {
+    let node = Node::new();
+    node.mine_to_wallet("", 12);
+    state(&node);
+    let identity = index_identity(&node);
+    for (misses_events, count) in [(false, 24), (true, 36)] {
+        let wallet = Wallet::open(node.dir.path().join("wallet.json")).unwrap();
+        let ahead = wallet.unrevealed(1, LOOKAHEAD + 1, None);
+        for (blocks, index) in [(1, 0), (1, LOOKAHEAD as usize), (10, 0)] {
+            node.call(
+                "generatetoaddress",
+                json!([blocks, node.context.address(ahead[index])]),
+            );
+        }
+        if misses_events {
+            node.overflow_events();
+        }
+        assert_eq!(node.call("getwalletinfo", json!([]))["txcount"], count);
+        assert_eq!(index_identity(&node), identity);
+    }
+}
+
+#[test]
+fn discovered_address_with_an_older_payment_is_rescanned() {
+    let node = Node::new();
+    node.mine_to_wallet("", 1);
+    let wallet = Wallet::open(node.dir.path().join("wallet.json")).unwrap();
+    let ahead = wallet.unrevealed(1, LOOKAHEAD + 1, None);
+    let [near, far] = [0, LOOKAHEAD as usize].map(|index| node.context.address(ahead[index]));
+    node.call("generatetoaddress", json!([1, far]));
+    assert_eq!(node.call("getwalletinfo", json!([]))["txcount"], 1);
+    node.call("generatetoaddress", json!([1, near]));
+    node.call("generatetoaddress", json!([12, far]));
+    assert_eq!(node.call("getwalletinfo", json!([]))["txcount"], 15);
 }
 
 #[test]
@@ -201,6 +256,8 @@ fn selection_among_thousands_of_coins_finds_a_match_and_names_the_remedy() {
         });
     node.chain.submit(&block).unwrap();
     import_key_1(&node);
+    let error = node.request("sendall", json!([[EXTERNAL_ADDRESS]]))["error"].to_string();
+    assert!(error.contains("4001 inputs"), "{error}");
     for (from, exact) in [
         ("*".to_owned(), "0.01001500"),
         (node.context.address(key_hash(1)), "0.01001501"),

@@ -14,7 +14,7 @@ use crate::chain::testing::{coinbase_coin, key, pay};
 use crate::events::{ChainEvent, Event};
 use crate::rpc::sync_wallets;
 use crate::rpc::tests::Node;
-use crate::wallet::{LOOKAHEAD, Wallet};
+use crate::wallet::{LOOKAHEAD, Outgoing, Wallet};
 
 /// How long each of two branches stays active: enough to look up a wallet's blocks, but not to read
 /// them all.
@@ -24,7 +24,7 @@ const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 impl Node {
     /// Overflows the event log, so that every subscriber misses events.
-    fn overflow_events(&self) {
+    pub(super) fn overflow_events(&self) {
         for _ in 0..9_000 {
             let event = ChainEvent::HeadersAdvanced { height: 0 };
             self.chain.handle().events().publish(Event::Chain(event));
@@ -466,4 +466,32 @@ fn background_task_syncs_idle_wallets() {
     node.stop.cancel();
     let ended = node.runtime.block_on(sync_state);
     ended.expect("no panic").expect("no panic");
+}
+
+#[test]
+fn journal_drops_large_transactions_once_they_are_buried() {
+    let node = Node::new();
+    node.call("importprivkey", json!([key(5).to_wif(0xef).as_str()]));
+    let (mut sent, mut mined) = (Vec::new(), Vec::new());
+    for block in node.chain.extend(7) {
+        let mut tx = pay(1, &[coinbase_coin(&block)], &[(5, 1), (2, 1)]);
+        tx.outputs.resize(2_300, tx.outputs[1].clone());
+        sign_input(&mut tx, 0, &key(1));
+        sent.push(Outgoing::new(tx.clone(), 0));
+        mined.push(tx);
+    }
+    let reader = node.chain.reader();
+    node.chain
+        .submit(&node.chain.block_on(reader.tip().hash, mined, 0))
+        .unwrap();
+    sent[0].comment = "rent".to_owned();
+    let mut wallet = Wallet::open(node.dir.path().join("wallet.json")).unwrap();
+    wallet
+        .record_outgoing(reader.spec().chain_id(), &sent, |_| false)
+        .unwrap();
+    node.call("rescanblockchain", json!([]));
+    assert_eq!(node.recorded().len(), 7);
+    node.chain.extend(100);
+    assert_eq!(node.call("getwalletinfo", json!([]))["txcount"], 7);
+    assert_eq!(node.recorded(), [json!(sent[0].txid)]);
 }

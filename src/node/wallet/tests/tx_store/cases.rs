@@ -3,6 +3,8 @@
 use quarry_core::keys::{SecretKey, sign_input};
 
 use super::*;
+use crate::storage::TableDb;
+use crate::wallet::tx_store::HistoryMark;
 
 /// Returns a confirmed UTXO of the wallet.
 fn our_coin(model: &Model) -> OutPoint {
@@ -503,4 +505,46 @@ fn reorg_to_empty_blocks(model: &mut Model) {
         model.mine(9, 0, false);
     }
     model.reload_mempool();
+}
+
+/// The store is interrupted after each record and each block.
+#[test]
+fn moved_wallet_keeps_rewards_on_disk_and_writes_payments_once() {
+    let (mut model, coin) = model_with_coin();
+    let payment = tx(&[coin], &[(8, COIN)], 0);
+    model.pool.push(payment.clone());
+    for include in [0, 0, 1, 0] {
+        model.mine(1, include, false);
+    }
+    model.save();
+    let dir = tempfile::tempdir().unwrap();
+    let db = TableDb::open(dir.path(), b"test").unwrap();
+    let restart = |store: &mut TxStore| {
+        let mark = HistoryMark {
+            length: 0,
+            digest: [0; 32],
+        };
+        store.checkpoint(&db, mark).unwrap();
+        (*store, _) = TxStore::resume(&db, MATURITY, &owns).unwrap();
+        assert_eq!(store.rows_in_memory(), 0);
+        store.finish_restore();
+    };
+    let mut store = TxStore::new(BlockHash::ZERO, 0, MATURITY);
+    for record in &model.history {
+        store.restore(record.clone(), &owns);
+        restart(&mut store);
+    }
+    assert_eq!(store.unconfirmed_txids(), [payment.txid()]);
+    assert!(store.history().all(|tx| tx.place == TxStatus::Abandoned));
+    let txids = || model.history.iter().map(|record| record.tx.txid());
+    itertools::assert_equal(store.history().map(|tx| tx.txid), txids());
+    itertools::assert_equal(store.newest_first().map(|tx| tx.txid), txids().rev());
+    for (height, block) in (1..).zip(&model.blocks) {
+        store.connect(block.hash(), height, block, &owns);
+        restart(&mut store);
+        assert_eq!(store.transaction_count(), model.history.len());
+        assert!(txids().all(|txid| store.transaction(&txid).is_some()));
+    }
+    assert_eq!(observable_state(&store), observable_state(&model.store));
+    assert_eq!((store.unsaved(), db.failure()), (Vec::new(), None));
 }
