@@ -183,10 +183,12 @@ pub(super) fn table_options() -> Options {
     options.set_write_buffer_size(WRITE_BUFFER_BYTES / 2);
     options.set_arena_block_size(caches::size(ARENA_BLOCK_BYTES, SMALL_ARENA_BLOCK_BYTES));
     // Each compaction of level 0 rewrites the next level, so both have the same size.
-    options.set_level_zero_file_num_compaction_trigger(8);
-    options.set_max_bytes_for_level_base(4 * WRITE_BUFFER_BYTES as u64);
+    options.set_level_zero_file_num_compaction_trigger(16);
+    options.set_max_bytes_for_level_base(8 * WRITE_BUFFER_BYTES as u64);
     // Coin selection would otherwise step over the deleted rows of every consolidation.
-    options.add_compact_on_deletion_collector_factory(20_000, 10_000, 0.0);
+    // A moved wallet deletes 11,000 adjacent rows per file as its rewards confirm. With a lower
+    // threshold, each of its flushes would cause a compaction.
+    options.add_compact_on_deletion_collector_factory(20_000, 15_000, 0.0);
     options
 }
 
