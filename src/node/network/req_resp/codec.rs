@@ -6,6 +6,7 @@
 use std::io;
 
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, TryFutureExt};
+use itertools::Itertools;
 use libp2p::{StreamProtocol, request_response};
 
 use super::deadline::Deadline;
@@ -16,9 +17,9 @@ use crate::wire::{Protocol, Request, Response, WireError};
 
 /// Growth increment of the read buffer, in bytes.
 const STEP: usize = 64 << 10;
-/// Size up to which a message is written at once. Each write becomes a Yamux frame, which waits its
-/// turn behind a full frame of every large message on the link.
-const SMALL_MESSAGE: usize = 4 << 10;
+/// Size up to which chunks are written at once. Each write becomes a Yamux frame, which costs a
+/// system call and waits its turn behind a full frame of every large message on the link.
+const SMALL_WRITE: usize = 16 << 10;
 
 /// The codec of one protocol. libp2p clones it for each stream.
 #[derive(Debug, Clone)]
@@ -118,10 +119,14 @@ where
     }
     let length = u32::try_from(bytes).map_err(|error| invalid(error.to_string()))?;
     chunks.insert(0, length.to_be_bytes().to_vec());
-    if bytes <= SMALL_MESSAGE {
-        chunks = vec![chunks.concat()];
-    }
-    for chunk in chunks {
+    let joined = chunks.into_iter().coalesce(|mut first, next| {
+        if first.len() + next.len() > SMALL_WRITE {
+            return Err((first, next));
+        }
+        first.extend(next);
+        Ok(first)
+    });
+    for chunk in joined {
         let mut rest = chunk.as_slice();
         while !rest.is_empty() {
             match deadline.transfer(io.write(rest)).await? {

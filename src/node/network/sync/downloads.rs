@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use itertools::Itertools;
 use quarry_core::primitives::{Block, BlockHash, CoinHasher, Encode};
 
 use super::constants::retry_after;
@@ -193,25 +194,24 @@ impl Downloads {
 
     /// Replaces the set of missing blocks, keeping the state of those that remain.
     pub(super) fn set_missing(&mut self, missing: &[(u32, BlockHash)]) {
-        let keep: HashMap<BlockHash, u32, CoinHasher> = missing
-            .iter()
-            .map(|(height, hash)| (*hash, *height))
-            .collect();
-        let has_left = |height: &u32, wanted: &mut Wanted| keep.get(&wanted.hash) != Some(height);
+        // Both are in chain order, and mostly equal.
+        let (mut listed, mut added) = (missing.iter().peekable(), Vec::new());
+        let has_left = |height: &u32, wanted: &mut Wanted| {
+            added.extend(listed.peeking_take_while(|(at, _)| at < height).copied());
+            listed.next_if_eq(&&(*height, wanted.hash)).is_none()
+        };
         for (_, wanted) in self.wanted.extract_if(.., has_left) {
+            self.heights.remove(&wanted.hash);
             if wanted.is_absent() && !wanted.requested.is_empty() {
                 self.detached.insert(wanted.hash, wanted);
             }
         }
-        for (height, hash) in missing {
-            let new = || {
-                self.detached
-                    .remove(hash)
-                    .unwrap_or_else(|| Wanted::new(*hash))
-            };
-            self.wanted.entry(*height).or_insert_with(new);
+        for (height, hash) in added.into_iter().chain(listed.copied()) {
+            let wanted = self.detached.remove(&hash);
+            self.wanted
+                .insert(height, wanted.unwrap_or_else(|| Wanted::new(hash)));
+            self.heights.insert(hash, height);
         }
-        self.heights = keep;
     }
 
     /// Removes the blocks that match `which` from the window.
