@@ -54,7 +54,7 @@ fn assert_equals_full_index(chain: &TestChain) {
     assert!(headers.eq(reader.headers_after(&[], &BlockHash::ZERO, usize::MAX)));
     let bodies = active.iter().map(|it| reader.raw_block(&it.0).unwrap());
     assert!(bodies.eq(reader.each_raw_block().map(Result::ok)));
-    verify::startup::check_links(reader.store(), &records[0].0).unwrap();
+    verify::startup::check_links(reader.store(), &active[0].0).unwrap();
 }
 
 #[test]
