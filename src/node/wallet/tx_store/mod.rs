@@ -197,7 +197,7 @@ impl TxStore {
     /// passed to [`add_mempool_tx`](Self::add_mempool_tx).
     pub fn disconnect(&mut self, hash: &BlockHash, height: u32, block: &Block) {
         let mut undone = Vec::new();
-        while let Some((known, was_unsaved)) = self.confirmed.pop(hash) {
+        while let Some((known, was_unsaved)) = self.confirmed.pop(hash, height) {
             self.unsaved.extend(was_unsaved.then_some(known.txid));
             let (spent, made) = self.unreserved_values(&known);
             self.free = self.free.saturating_sub(made) + spent;

@@ -99,11 +99,12 @@ impl Confirmed {
 
     /// Removes and returns the last transaction, if it is in `block`. Also returns whether it was
     /// [listed as unsaved](Self::add_unsaved).
-    pub(super) fn pop(&mut self, block: &BlockHash) -> Option<(WalletTx, bool)> {
-        let (_, row) = self
-            .transactions
-            .range([0; 8]..=self.counters.last, Order::Descending)
-            .next()?;
+    pub(super) fn pop(&mut self, block: &BlockHash, height: u32) -> Option<(WalletTx, bool)> {
+        // A search below the block would step over the deleted rows of every earlier reorg.
+        let (first, last) = (position(height, 0), self.counters.last);
+        self.counters.last = last.min(first);
+        let keys = (first <= last).then_some(first..=last)?;
+        let (_, row) = self.transactions.range(keys, Order::Descending).next()?;
         let location = row.location;
         self.counters.last = location.position();
         let tx = (location.block == block.to_bytes()).then(|| row.transaction())?;

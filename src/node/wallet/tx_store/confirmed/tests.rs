@@ -166,10 +166,13 @@ proptest! {
                 tables.push(&tx);
                 list.push(tx);
             } else if let Some((tx, before)) = list.pop().zip(earlier.pop()) {
-                prop_assert_eq!(tables.pop(&block_of(&tx).0), Some((tx, false)));
+                let (block, height) = block_of(&tx);
+                // The search ends at the given height, or each block of a reorg would repeat it.
+                prop_assert_eq!(tables.pop(&block, height + 1), None);
+                prop_assert_eq!(tables.pop(&block, height), Some((tx, false)));
                 prop_assert_eq!(rows_of(&tables), rows_of(&before));
             }
-            prop_assert_eq!(tables.pop(&BlockHash::from_bytes([0xff; 32])), None);
+            prop_assert_eq!(tables.pop(&BlockHash::from_bytes([0xff; 32]), 0), None);
             compare(&tables, &list, low, high);
         }
     }
