@@ -73,7 +73,10 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
             "note: the balance will be {after} once these transactions confirm{now}"
         ));
     }
-    if let Some(remedy) = reserved_remedy(context, &funds) {
+    // The blocks that are still to come may confirm such a transaction.
+    if let Some(remedy) =
+        reserved_remedy(context, &funds).filter(|_| download::lag(&chain).is_none())
+    {
         out.note(format_args!("note: {remedy}"));
     }
     if let Some(caveat) = download::caveat(&wallet, &chain) {

@@ -18,9 +18,10 @@ pub(super) fn run(context: &Context, limit: usize) -> CliResult {
     wallet_access::check_exists(context)?;
     let wallet = WalletClient::connect(context)?;
     let chain = wallet.chain()?;
+    let is_partial = download::lag(&chain).is_some();
     let mut result: Value = wallet.query("listpayments", json!([limit]))?;
     if context.out.is_json() {
-        result["partial"] = json!(download::lag(&chain).is_some());
+        result["partial"] = json!(is_partial);
         return context.out.json(&result);
     }
     let ListPayments {
@@ -38,12 +39,17 @@ pub(super) fn run(context: &Context, limit: usize) -> CliResult {
     } else if payments.is_empty() {
         lines.push("No payments yet.".to_owned());
     }
-    lines.extend(payments.iter().map(|it| describe(it, unix_now())));
+    lines.extend(
+        payments
+            .iter()
+            .map(|it| describe(it, unix_now(), is_partial)),
+    );
     lines.push(describe_rewards(&rewards));
     context.out.line(lines.join("\n"))?;
-    if payments
-        .iter()
-        .any(|it| it.state == PaymentState::Lost && it.direction == Direction::Sent)
+    if !is_partial
+        && payments
+            .iter()
+            .any(|it| it.state == PaymentState::Lost && it.direction == Direction::Sent)
     {
         context.out.note(
             "note: the wallet never pays again by itself; a lost payment returns only if another \
@@ -58,7 +64,7 @@ pub(super) fn run(context: &Context, limit: usize) -> CliResult {
 }
 
 /// Describes a payment in two lines, of which the second is its txid.
-fn describe(payment: &PaymentEntry, now: u64) -> String {
+fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> String {
     let (amount, txid) = (payment.amount.0, payment.txid);
     let addresses = match payment.addresses.as_slice() {
         [only] => only.clone(),
@@ -80,6 +86,7 @@ fn describe(payment: &PaymentEntry, now: u64) -> String {
     let state = match payment.state {
         PaymentState::Confirmed => count(payment.confirmations, "confirmation"),
         PaymentState::Pending => "pending, until a block confirms it".to_owned(),
+        _ if is_partial => "unknown until the node has all blocks".to_owned(),
         PaymentState::Waiting => format!("waiting, because {reason}"),
         PaymentState::Dropped => format!("dropped: {reason}; only its sender can send it again"),
         PaymentState::Replaced => format!("replaced: {reason}"),
@@ -97,4 +104,20 @@ fn describe_rewards(rewards: &RewardTotals) -> String {
     }
     let (blocks, amount) = (count(rewards.lost_count, "block"), rewards.lost_amount.0);
     format!("{kept} Not in the active chain: {amount} from {blocks}.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn payment_is_not_called_lost_while_blocks_are_missing() {
+        let payment = serde_json::from_value(json!({
+            "txid": "11".repeat(32), "direction": "sent", "addresses": ["1A"], "amount": 1,
+            "fee": null, "time": 0, "confirmations": 0, "state": "lost", "reason": "of a reorg",
+        }))
+        .unwrap();
+        assert!(describe(&payment, 0, false).contains(": LOST, because of a reorg\n"));
+        assert!(describe(&payment, 0, true).contains(": unknown until the node has all blocks\n"));
+    }
 }
