@@ -145,7 +145,8 @@ fn earlier_schemas_are_upgraded_with_their_side_branches() {
         .invalidate_block_blocking(blocks[78].hash())
         .unwrap();
     let tips = chain.reader().tips();
-    for schema in [4, 3] {
+    // Schema 4 keeps the block that was archived before the tip fell.
+    for (schema, recent) in [(4, 6), (3, 7)] {
         chain.reader().store().downgrade(schema);
         let found = inspect(chain.dir.path(), chain.reader().spec(), true, &mut |_| {});
         assert_eq!(found.unwrap().unwrap().contradiction, None);
@@ -154,7 +155,10 @@ fn earlier_schemas_are_upgraded_with_their_side_branches() {
             chain.reader().store().identity().unwrap().schema,
             Some(SCHEMA_VERSION)
         );
-        assert_eq!((chain.reader().tips(), loaded(&chain)), (tips.clone(), 7));
+        assert_eq!(
+            (chain.reader().tips(), loaded(&chain)),
+            (tips.clone(), recent)
+        );
         assert_equals_full_index(&chain);
     }
 }

@@ -41,7 +41,7 @@ fn is_of_any_branch(column: &str, key: &[u8]) -> bool {
 
 /// Whether an entry depends on when blocks were archived. The tests in `archive` check those.
 fn is_of_archive(column: &str, key: &[u8]) -> bool {
-    column == "meta" && matches!(key, [b'A' | b'B', ..] | b"archived")
+    column == "meta" && matches!(key, [b'A' | b'B', ..] | b"archived" | b"archived-sides")
 }
 
 fn tip(chain: &TestChain) -> BlockHash {

@@ -8,7 +8,6 @@ use crate::chain::{ChainReader, HintSource, PreparedBlock};
 use crate::network::NetworkError;
 use crate::network::req_resp::{Reply, Version};
 use crate::network::sync::{BlocksResponse, Download, RequestFailure};
-use crate::storage::StoredBlock;
 use crate::wire::limits::BLOCKS_SOFT_LIMIT;
 use crate::wire::{HintedBlock, HintedBlocks, Response};
 
@@ -36,7 +35,10 @@ pub(super) fn build(
             break;
         }
         let found = match scanned.next_if(|stored| stored.hash == *hash) {
-            Some(StoredBlock { body, hints, .. }) => Some(HintedBlock { block: body, hints }),
+            Some(stored) => Some(HintedBlock {
+                block: stored.body,
+                hints: stored.hints,
+            }),
             None => look_up(reader, hash)?,
         };
         let Some(mut next) = found else {
