@@ -43,8 +43,8 @@ const TX_COUNT: (usize, usize) = (100_000, 2_000);
 const LARGE: usize = 10;
 /// Number of blocks in the `empty` part.
 const EMPTY: u32 = 300;
-/// Number of empty blocks in the `long-sync` part: one month of the `dev` network.
-const LONG: u32 = 260_000;
+/// Number of empty blocks in the `long-sync` part: one week of the `dev` network.
+const LONG: u32 = 60_000;
 /// Depth and transactions per block in the `reorg` part.
 const REORG: (u32, usize) = (100, 20);
 /// Depth and transactions per block in the `deep` part, which models a partition under full load.

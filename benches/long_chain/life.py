@@ -34,6 +34,7 @@ def join(binary: str, path: Path, length: int, *, moves_wallet: bool) -> None:
             balance = sum(map(miner.subsidy, range(1, length + 1)))
             check_balance(peer, balance)
             peer.call("backupwallet", str(new.path / "wallet.json"))
+        peer.wait_for_compactions()
         tip, start = peer.call("getbestblockhash"), time.monotonic()
         with new.up("--peer", source.address()) as node:
             node.wait(lambda: node.call("getbestblockhash") == tip, pause=0.2)
@@ -76,6 +77,7 @@ def restarts(binary: str, path: Path, length: int, lost_length: int) -> None:
             check_balance(node, balance)
             with timed("getchaintips"):
                 found = sum(tip["branchlen"] for tip in node.call("getchaintips"))
+            node.wait_for_compactions()
         if found != lost + stale:
             raise SystemExit(f"the side branches have {found} blocks, not {lost + stale}")
     rounds = [[restart(quarry, balance) for quarry in datadirs] for _ in range(RESTARTS)]

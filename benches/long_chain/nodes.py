@@ -50,6 +50,16 @@ class Node:
             time.sleep(pause)
         raise SystemExit(f"the node has stopped or does not answer: {self.process.args!r}")
 
+    def wait_for_compactions(self) -> None:
+        """Waits for two seconds in which the node writes next to nothing."""
+
+        def is_idle() -> bool:
+            before = self.statistic("io", "wchar")
+            time.sleep(2)
+            return self.statistic("io", "wchar") - before < 2**16
+
+        self.wait(is_idle)
+
     def statistic(self, file: str, name: str) -> int:
         text = Path(f"/proc/{self.process.pid}/{file}").read_text()
         return int(text.split(f"\n{name}:")[1].split()[0])
