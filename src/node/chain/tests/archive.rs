@@ -1,5 +1,6 @@
 //! The block index with most of its headers on disk, and the upgrades of the schema.
 
+use quarry_core::consensus::required_bits;
 use quarry_core::primitives::sha256;
 
 use super::*;
@@ -105,12 +106,46 @@ fn random_forks_at_any_depth_equal_a_full_index_long_variant() {
     random_forks(2..30);
 }
 
+/// Like [`branch`], with `interval` seconds between the blocks, and the targets that follow from it.
+fn timed_branch(
+    chain: &TestChain,
+    mut parent: BlockHash,
+    len: u32,
+    salt: u32,
+    interval: u32,
+) -> Vec<Block> {
+    let reader = chain.reader();
+    let next = |_| {
+        let context = reader.shared().block_index().parent_context(&parent);
+        let context = context.unwrap();
+        let block = chain.block_with(parent, Vec::new(), salt, |Block { header, .. }| {
+            header.time = context.latest_time + interval;
+            header.bits = required_bits(reader.spec(), &context, header.time).bits;
+        });
+        let headers = vec![block.header];
+        chain.handle().submit_headers_blocking(headers).unwrap();
+        parent = block.hash();
+        block
+    };
+    (0..len).map(next).collect()
+}
+
+/// Odd seeds retarget as `dev` does, so that a shorter branch can have more work.
 fn random_forks(seeds: std::ops::Range<u32>) {
     for seed in seeds {
-        let mut chain = TestChain::new();
-        let mut blocks = chain.extend(15);
+        let rules = [ChainSpec::regtest, ChainSpec::dev][seed as usize % 2]();
+        let mut chain = TestChain::with_spec(ChainSpec {
+            name: "unit".into(),
+            target_spacing: rules.target_spacing,
+            retarget: rules.retarget,
+            ..ChainSpec::regtest()
+        });
+        let mut blocks = timed_branch(&chain, tip(&chain), 15, 0, 1);
+        for block in &blocks {
+            chain.submit(block).unwrap();
+        }
         for step in 0..50 {
-            let [action, high, low, length, ..] = sha256(&(seed * 100 + step).to_be_bytes());
+            let [action, high, low, length, pace, ..] = sha256(&(seed * 100 + step).to_be_bytes());
             let block = blocks[usize::from(u16::from_be_bytes([high, low])) % blocks.len()].clone();
             let info = chain.reader().header_info(&block.hash()).unwrap();
             match action % 10 {
@@ -121,7 +156,9 @@ fn random_forks(seeds: std::ops::Range<u32>) {
                 4 => drop(chain.submit(&block).unwrap()),
                 kind => {
                     let parent = if kind == 5 { tip(&chain) } else { info.hash };
-                    let new = branch(&chain, parent, 1 + u32::from(length % 16), 1 + step);
+                    let length = 1 + u32::from(length % 16);
+                    let interval = [1, 1, 10, 150][usize::from(pace % 4)];
+                    let new = timed_branch(&chain, parent, length, 1 + step, interval);
                     for block in new.iter().filter(|_| kind != 6) {
                         chain.submit(block).unwrap();
                     }
