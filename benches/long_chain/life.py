@@ -77,9 +77,12 @@ def restarts(binary: str, path: Path, length: int, lost_length: int) -> None:
             check_balance(node, balance)
             with timed("getchaintips"):
                 found = sum(tip["branchlen"] for tip in node.call("getchaintips"))
-            node.wait_for_compactions()
         if found != lost + stale:
             raise SystemExit(f"the side branches have {found} blocks, not {lost + stale}")
+        # The next start flushes what the first load has left in the write-ahead log.
+        with quarry.up() as node:
+            check_balance(node, balance)
+            node.wait_for_compactions()
     rounds = [[restart(quarry, balance) for quarry in datadirs] for _ in range(RESTARTS)]
     for name, runs in zip(cases, zip(*rounds, strict=True), strict=True):
         cpu, peak = map(statistics.median, zip(*runs, strict=True))

@@ -30,7 +30,7 @@ pub fn restore(
         tx_store.restore(record, owns);
         progress.log("reading the wallet's history", offset, size);
     }
-    index.restored = None;
+    index.finish_restore(tx_store);
     tx_store.finish_restore();
     for sent in wallet.outgoing(&chain) {
         tx_store.add_sent_tx(&sent.tx, sent.txid, sent.time, sent.abandoned, owns);

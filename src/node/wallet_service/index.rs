@@ -24,6 +24,8 @@ const FORMAT_VERSION: u32 = 2;
 /// Rows in memory at which a checkpoint is written: those of 2,000 rewards, or about 2 MiB. With
 /// more, a start would replay more blocks; with fewer, small wallets would each open a database.
 const CHECKPOINT_ROWS: usize = if IS_FOR_TESTS { 60 } else { 12_000 };
+/// The same for the rows that a start has replayed, which every later start would replay again.
+const REPLAYED_ROWS: usize = CHECKPOINT_ROWS / 20;
 
 /// The index of one wallet on one network. It exists on disk from its first checkpoint on.
 pub(super) struct Index {
@@ -32,8 +34,8 @@ pub(super) struct Index {
     db: Option<TableDb>,
     /// How many bytes of the history the store includes. `None` once that is all of them.
     pub(super) restored: Option<u64>,
-    /// Set from a rewind until a checkpoint includes the whole history. Without that checkpoint,
-    /// each start would repeat the end of the rewind.
+    /// Set from a rewind or a long replay until a checkpoint includes the whole history. Without
+    /// that checkpoint, each start would repeat the work.
     is_stale: bool,
 }
 
@@ -130,6 +132,12 @@ impl Index {
         let is_active = rescan::rewind(context, store, &mut checkpoint)?;
         self.is_stale |= self.is_open() && store.tip() != before;
         Ok(is_active)
+    }
+
+    /// Notes that the store includes the whole history.
+    pub(super) fn finish_restore(&mut self, store: &mut TxStore) {
+        self.restored = None;
+        self.is_stale |= self.is_open() && store.rows_in_memory() >= REPLAYED_ROWS;
     }
 
     pub(super) fn is_checkpoint_due(&self, store: &mut TxStore) -> bool {

@@ -712,6 +712,24 @@ mod tests {
     }
 
     #[test]
+    fn start_does_not_repeat_the_replay_of_earlier_starts() {
+        let node = Node::new();
+        let address = node.call("getnewaddress", json!([]));
+        node.call("unloadwallet", json!([""]));
+        let start = || {
+            let (mut wallet, mut state) = freshly_rescanned(&node);
+            let replayed = state.tx_store.rows_in_memory();
+            state.save(&node.context.wallet_context(), &mut wallet);
+            replayed
+        };
+        for blocks in [40, 3, 3] {
+            node.call("generatetoaddress", json!([blocks, address]));
+            // The first start writes history, which the second one may have to read.
+            assert_eq!([start(), start(), start()][2], 0);
+        }
+    }
+
+    #[test]
     fn deep_reorg_leaves_nothing_in_memory_or_for_the_next_start() {
         let node = Node::new();
         let address = node.call("getnewaddress", json!([]));
