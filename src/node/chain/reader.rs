@@ -426,6 +426,11 @@ impl ChainReader {
         self.store().each_history_since(hash, from)
     }
 
+    /// Returns a fast predicate that is false only for addresses that have no history now.
+    pub(crate) fn history_filter(&self) -> impl FnMut(&PubkeyHash) -> bool {
+        self.store().history_filter()
+    }
+
     /// Like [`Self::address_coins`], in constant memory.
     #[doc(hidden)]
     pub fn each_address_coin(

@@ -377,3 +377,30 @@ fn history_page_does_not_scan_whole_history() {
         "{by_page:?} for a page, {all:?} for all"
     );
 }
+
+#[test]
+fn history_filter_passes_every_used_address_even_behind_deleted_entries() {
+    let (_dir, store) = filled();
+    let address = |byte| PubkeyHash::from_bytes([byte; 20]);
+    let passed = || {
+        let mut filter = store.history_filter();
+        let shuffled = (0..=u8::MAX).map(|byte| byte.wrapping_mul(77));
+        let mut passed: Vec<u8> = shuffled.filter(|byte| filter(&address(*byte))).collect();
+        passed.sort_unstable();
+        passed
+    };
+    let mut batch = store.batch();
+    for byte in [0, 100, 104, 255] {
+        batch.put_history(&address(byte), 1_000, 0, &Txid::ZERO);
+    }
+    store.commit(batch, Durability::Buffered).unwrap();
+    assert_eq!(passed(), [0, 3, 100, 104, 255]);
+
+    let mut batch = store.batch();
+    for height in 0..1_000 {
+        batch.delete_history(&address(104), height, 0);
+    }
+    store.commit(batch, Durability::Buffered).unwrap();
+    // The seeks that reach the deleted entries give up.
+    assert_eq!(passed(), [0, 3, 100, 101, 102, 103, 104, 255]);
+}

@@ -112,8 +112,9 @@ impl Index {
             return Ok(None);
         }
         // An address that was added after the checkpoint may have older transactions.
+        let mut may_be_used = context.reader().history_filter();
         for hash in watched.difference(&store.used_addresses()) {
-            if context.is_used_up_to(hash, store.tip().1)? {
+            if may_be_used(hash) && context.is_used_up_to(hash, store.tip().1)? {
                 return Ok(None);
             }
         }

@@ -88,7 +88,8 @@ fn find_relevant_in_chunk(
         return Ok(None);
     };
     let (mut heights, mut used) = (BTreeSet::new(), Vec::new());
-    for hash in addresses {
+    let mut may_be_used = reader.history_filter();
+    for hash in addresses.iter().filter(|hash| may_be_used(hash)) {
         for row in reader.each_history_since(hash, from) {
             let (height, ..) = db_read(row)?;
             if height > end.1 {

@@ -537,7 +537,10 @@ fn discover(
         })
     };
     // `load_mempool` finds the addresses that only the mempool pays.
-    let more = wallet.undiscovered(coin_type, |hash| or_unused(context.is_in_chain(hash)))?;
+    let mut may_be_used = context.reader().history_filter();
+    let more = wallet.undiscovered(coin_type, |hash| {
+        may_be_used(hash) && or_unused(context.is_in_chain(hash))
+    })?;
     let more: BTreeSet<PubkeyHash> = more.into_iter().collect();
     if !more.is_empty() {
         wallet.discover(coin_type, |hash| more.contains(hash))?;

@@ -1,7 +1,9 @@
 //! Address index queries: UTXOs and transaction history by public key hash.
 
+use std::collections::BTreeMap;
+
 use quarry_core::primitives::{Coin, OutPoint, PubkeyHash, Txid};
-use rocksdb::{Direction, IteratorMode, PrefixRange};
+use rocksdb::{Direction, IteratorMode, PrefixRange, ReadOptions};
 
 use super::{Entry, Store};
 use crate::storage::codec;
@@ -11,7 +13,39 @@ use crate::storage::keys::{self, column};
 /// An address history entry: `(height, index in block, txid)`.
 pub type HistoryEntry = (u32, u32, Txid);
 
+/// Deleted entries that a seek of [`Store::history_filter`] may step over. A lost branch can leave
+/// millions in a row.
+const MAX_SKIPPED_ENTRIES: u64 = 32;
+
 impl Store {
+    /// Returns a predicate that is false only for addresses that have no history now.
+    ///
+    /// A wallet asks about thousands of unused addresses, and a seek reads every level-0 file. The
+    /// predicate therefore remembers the empty range of addresses that each seek has passed.
+    pub(crate) fn history_filter(&self) -> impl FnMut(&PubkeyHash) -> bool {
+        let mut options = ReadOptions::default();
+        options.set_max_skippable_internal_keys(MAX_SKIPPED_ENTRIES);
+        let column = self.column(column::ADDRESS_HISTORY);
+        let mut entries = self.db.raw_iterator_cf_opt(column, options);
+        let mut empty_ranges = BTreeMap::<[u8; 20], [u8; 20]>::new();
+        move |hash: &PubkeyHash| {
+            let hash = hash.to_bytes();
+            let nearest = empty_ranges.range(..=hash).next_back();
+            if nearest.is_some_and(|(_, end)| hash < *end) {
+                return false;
+            }
+            entries.seek(hash);
+            let next = match entries.key() {
+                Some(key) => key.first_chunk::<20>().copied(),
+                None => entries.status().is_ok().then_some([0xff; 20]),
+            };
+            // After a failure, the caller's own lookup decides, or reports the error.
+            let next = next.unwrap_or(hash);
+            empty_ranges.insert(hash, next);
+            next == hash
+        }
+    }
+
     /// Reads the UTXOs of an address, ordered by outpoint.
     ///
     /// # Errors
