@@ -20,7 +20,8 @@ class Quarry:
     def __init__(self, binary: str, path: Path) -> None:
         path.mkdir(mode=0o700, exist_ok=True)
         self.path = path
-        self.log = path / "node.log"
+        # The node would shorten a file named node.log.
+        self.log = path / "stderr.log"
         self.command = [binary, "--datadir", str(path)]
         spec = self.run("--chain", "regtest", "chain", "show").replace('"regtest"', '"long"')
         spec = spec.replace("halving_interval = 150", f"halving_interval = {HALVING_INTERVAL}")
