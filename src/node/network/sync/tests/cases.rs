@@ -1,24 +1,27 @@
 //! Sync scenarios with honest, slow and malicious peers.
 
-use quarry_core::primitives::BlockHash;
+use quarry_core::consensus::HeaderChain;
+use quarry_core::primitives::{Block, BlockHash};
 
-use super::node::{branch, work};
-use super::peer::Behavior;
-use super::simulation::Simulation;
+use super::headers::{NOW, branch, flat, work};
+use super::sim::{Behaviour, World};
 use crate::network::sync::downloads::{BlocksResponse, MAX_VALIDATING};
-use crate::network::sync::{PeerKey, PeerStatus, SyncEvent, SyncMisbehavior, SyncState};
+use crate::network::sync::{
+    Action, Event, HeadersValidationResult, PeerKey, PeerStatus, SyncEvent, SyncMisbehavior,
+    SyncState, check_headers_work,
+};
 
 #[test]
 fn ibd_downloads_from_all_peers() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 5_000);
     let keys: Vec<_> = (1..=3)
-        .map(|key| sim.connect(key, chain.clone(), Behavior::Honest))
+        .map(|_| sim.connect(&chain, Behaviour::Honest))
         .collect();
     sim.run(30_000);
     assert_eq!(sim.tip(), (5_000, chain[4_999].hash()));
     assert!(matches!(
-        sim.sync.state(),
+        sim.sync().state(),
         SyncState::Synced { height: 5_000 }
     ));
     assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
@@ -27,23 +30,23 @@ fn ibd_downloads_from_all_peers() {
     }
     let requested: usize = sim.requested.values().sum();
     assert_eq!(requested, 5_000, "each block is requested once");
-    assert!(sim.peak_in_flight <= 10);
+    assert!(sim.report.max_requests <= 10);
     // At most the limit, plus one response.
     assert!(
-        (65..=MAX_VALIDATING + 256).contains(&sim.peak_validating),
+        (65..=MAX_VALIDATING + 256).contains(&sim.report.max_validating),
         "{}",
-        sim.peak_validating
+        sim.report.max_validating
     );
 }
 
 #[test]
 fn equal_chain_triggers_no_requests() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 20);
     sim.own(&chain);
-    sim.connect(1, chain, Behavior::Honest);
+    sim.connect(&chain, Behaviour::Honest);
     sim.run(5_000);
-    assert_eq!(sim.peak_in_flight, 0);
+    assert_eq!(sim.report.max_requests, 0);
 }
 
 /// P5: a peer announces blocks and withholds them. Other peers deliver them within seconds.
@@ -51,10 +54,10 @@ fn equal_chain_triggers_no_requests() {
 /// Covers scenario P5.
 #[test]
 fn withheld_blocks_are_reassigned() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 100);
-    let bad = sim.connect(1, chain.clone(), Behavior::WithholdsBlocks);
-    sim.connect(2, chain.clone(), Behavior::Honest);
+    let bad = sim.connect(&chain, Behaviour::Withholds);
+    sim.connect(&chain, Behaviour::Honest);
     sim.run(6_000);
     assert_eq!(sim.tip().0, 100);
     sim.run(60_000);
@@ -72,19 +75,19 @@ fn withheld_blocks_are_reassigned() {
 /// Covers scenario P5.
 #[test]
 fn withholding_peers_do_not_starve_a_slow_peer() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 300);
-    for key in 1..=3 {
-        sim.connect(key, chain.clone(), Behavior::WithholdsBlocks);
+    for _ in 0..3 {
+        sim.connect(&chain, Behaviour::Withholds);
     }
-    let slow = sim.connect(4, chain, Behavior::Honest);
-    let peer = sim.peers.get_mut(&slow).unwrap();
-    (peer.delay, peer.max) = (2_500, 5);
+    let slow = sim.connect(&chain, Behaviour::Honest);
+    let peer = sim.peer(slow);
+    (peer.delay, peer.max_blocks) = (2_500, 5);
     while sim.tip().0 < 300 {
         sim.run(sim.now + 1_000);
         assert!(sim.now < 240_000, "at {:?}", sim.tip());
         assert!(
-            sim.sync.candidate_tips().stuck.is_empty(),
+            sim.sync().candidate_tips().stuck.is_empty(),
             "at {} ms",
             sim.now
         );
@@ -97,12 +100,12 @@ fn withholding_peers_do_not_starve_a_slow_peer() {
 /// Covers scenario P5.
 #[test]
 fn skipped_block_is_requested_from_other_peers() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 400);
-    for key in 1..=8 {
-        sim.connect(key, chain.clone(), Behavior::SkipsFirstBlock);
+    for _ in 0..8 {
+        sim.connect(&chain, Behaviour::SkipsFirstBlock);
     }
-    sim.connect(9, chain, Behavior::Honest);
+    sim.connect(&chain, Behaviour::Honest);
     sim.run(10_000);
     assert_eq!(sim.tip().0, 400);
     assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
@@ -113,11 +116,11 @@ fn skipped_block_is_requested_from_other_peers() {
 /// Covers scenario P5.
 #[test]
 fn unresponsive_peers_do_not_block_header_sync() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 300);
-    sim.connect(1, chain.clone(), Behavior::Silent);
-    sim.connect(2, chain.clone(), Behavior::Silent);
-    sim.connect(3, chain.clone(), Behavior::Honest);
+    sim.connect(&chain, Behaviour::Silent);
+    sim.connect(&chain, Behaviour::Silent);
+    sim.connect(&chain, Behaviour::Honest);
     sim.run(12_000);
     assert_eq!(sim.tip().0, 300);
 }
@@ -130,11 +133,11 @@ fn unresponsive_peers_do_not_block_header_sync() {
 /// Covers scenario P17.
 #[test]
 fn branch_with_more_work_is_downloaded_from_the_fork_point() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let ours = branch(&[], 1, 50);
     let theirs = branch(&[], 2, 70);
     sim.own(&ours);
-    sim.connect(1, theirs.clone(), Behavior::Honest);
+    sim.connect(&theirs, Behaviour::Honest);
     sim.run(10_000);
     assert_eq!(sim.tip(), (70, theirs[69].hash()));
     assert!(sim.misbehaviors.is_empty());
@@ -143,11 +146,11 @@ fn branch_with_more_work_is_downloaded_from_the_fork_point() {
 /// Peer 2 is on a branch with less work and lacks the requested blocks, which is not misbehavior.
 #[test]
 fn peer_on_another_branch_is_not_penalized() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let best = branch(&[], 1, 200);
     let other = branch(&[], 2, 199);
-    sim.connect(1, best.clone(), Behavior::Honest);
-    sim.connect(2, other, Behavior::Honest);
+    sim.connect(&best, Behaviour::Honest);
+    sim.connect(&other, Behaviour::Honest);
     sim.run(20_000);
     assert_eq!(sim.tip(), (200, best[199].hash()));
     assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
@@ -158,14 +161,14 @@ fn peer_on_another_branch_is_not_penalized() {
 /// Covers scenario P16.
 #[test]
 fn false_work_claim_is_detected() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 150);
-    let liar = sim.connect(1, chain[..10].to_vec(), Behavior::Claims(1_000_000));
-    sim.connect(2, chain.clone(), Behavior::Honest);
+    let liar = sim.connect(&chain[..10], Behaviour::Claims(1_000_000));
+    sim.connect(&chain, Behaviour::Honest);
     sim.run(20_000);
     assert_eq!(sim.tip().0, 150);
     assert_eq!(sim.misbehaviors, [(liar, SyncMisbehavior::FalseClaim)]);
-    assert!(matches!(sim.sync.state(), SyncState::Synced { .. }));
+    assert!(matches!(sim.sync().state(), SyncState::Synced { .. }));
 }
 
 /// H6: the headers in a response are not contiguous.
@@ -173,10 +176,10 @@ fn false_work_claim_is_detected() {
 /// Covers scenario H6.
 #[test]
 fn discontinuous_headers_are_penalized() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 30);
-    let bad = sim.connect(1, chain.clone(), Behavior::Discontinuous);
-    sim.connect(2, chain, Behavior::Honest);
+    let bad = sim.connect(&chain, Behaviour::Discontinuous);
+    sim.connect(&chain, Behaviour::Honest);
     sim.run(20_000);
     assert_eq!(sim.tip().0, 30);
     assert!(
@@ -192,9 +195,9 @@ fn discontinuous_headers_are_penalized() {
 /// Covers scenario H6.
 #[test]
 fn unconnecting_headers_are_retried_then_penalized() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 100);
-    let bad = sim.connect(1, chain.clone(), Behavior::IgnoresLocator);
+    let bad = sim.connect(&chain, Behaviour::IgnoresLocator);
     sim.run(5_000);
     assert_eq!(
         sim.misbehaviors,
@@ -202,15 +205,8 @@ fn unconnecting_headers_are_retried_then_penalized() {
     );
     // Once the peer behaves and reports a new tip, it is queried again.
     let longer = branch(&[], 0, 101);
-    let peer = sim.peers.get_mut(&bad).unwrap();
-    peer.behavior = Behavior::Honest;
-    peer.chain.clone_from(&longer);
-    let status = PeerStatus {
-        best_hash: longer[100].hash(),
-        best_height: 101,
-        work: work(101),
-    };
-    sim.event(SyncEvent::PeerStatus { peer: bad, status });
+    sim.peer(bad).behaviour = Behaviour::Honest;
+    sim.set_chain(bad, &longer);
     sim.run(20_000);
     assert_eq!(sim.tip().0, 101);
 }
@@ -219,14 +215,14 @@ fn unconnecting_headers_are_retried_then_penalized() {
 /// headers prove that it has the blocks, so they are downloaded without waiting for a new status.
 #[test]
 fn received_headers_override_an_outdated_status() {
-    let mut sim = Simulation::new();
-    let peer = sim.connect(1, Vec::new(), Behavior::Honest);
+    let mut sim = World::scripted(flat());
+    let peer = sim.connect(&[], Behaviour::Honest);
     let chain = branch(&[], 0, 30);
-    sim.peers.get_mut(&peer).unwrap().chain.clone_from(&chain);
+    sim.set_chain_silently(peer, &chain);
     sim.event(SyncEvent::UnknownParent { peer });
     // A status response from before the burst.
     let status = PeerStatus {
-        best_hash: sim.genesis(),
+        best_hash: sim.block_store.genesis,
         best_height: 0,
         work: work(0),
     };
@@ -242,10 +238,10 @@ fn received_headers_override_an_outdated_status() {
 /// Covers scenario P4.
 #[test]
 fn mutated_block_penalizes_only_its_sender() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 40);
-    let bad = sim.connect(1, chain.clone(), Behavior::Mutates);
-    sim.connect(2, chain, Behavior::Honest);
+    let bad = sim.connect(&chain, Behaviour::Mutates);
+    sim.connect(&chain, Behaviour::Honest);
     sim.run(30_000);
     assert_eq!(sim.tip().0, 40);
     assert!(!sim.misbehaviors.is_empty());
@@ -261,9 +257,9 @@ fn mutated_block_penalizes_only_its_sender() {
 /// Covers scenario P3.
 #[test]
 fn unsolicited_blocks_are_penalized() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 20);
-    let bad = sim.connect(1, chain, Behavior::Unsolicited);
+    let bad = sim.connect(&chain, Behaviour::Unsolicited);
     sim.run(60_000);
     assert_eq!(sim.tip().0, 20);
     assert!(
@@ -277,10 +273,10 @@ fn unsolicited_blocks_are_penalized() {
 /// Covers scenario P3.
 #[test]
 fn responses_to_unknown_requests_are_ignored() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 20);
     let request = crate::network::sync::RequestId(999);
-    sim.connect(1, chain.clone(), Behavior::Honest);
+    sim.connect(&chain, Behaviour::Honest);
     sim.event(SyncEvent::HeadersReceived {
         request,
         headers: chain,
@@ -299,9 +295,9 @@ fn responses_to_unknown_requests_are_ignored() {
 /// Covers scenario P3.
 #[test]
 fn late_and_duplicate_responses_are_ignored() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 20);
-    let silent = sim.connect(1, chain.clone(), Behavior::Silent);
+    let silent = sim.connect(&chain, Behaviour::Silent);
     let request = *sim.in_flight.keys().next().unwrap();
     let failure = crate::network::sync::RequestFailure::Timeout;
     sim.event(SyncEvent::RequestFailed { request, failure });
@@ -317,9 +313,9 @@ fn late_and_duplicate_responses_are_ignored() {
 
 #[test]
 fn rate_limiting_peer_is_not_penalized() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 60);
-    sim.connect(1, chain, Behavior::RateLimits);
+    sim.connect(&chain, Behaviour::RateLimits);
     sim.run(120_000);
     assert_eq!(sim.tip().0, 60);
     assert!(sim.misbehaviors.is_empty());
@@ -327,13 +323,13 @@ fn rate_limiting_peer_is_not_penalized() {
 
 #[test]
 fn sync_resumes_after_a_peer_disconnects() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 3_000);
-    let first = sim.connect(1, chain.clone(), Behavior::Honest);
+    let first = sim.connect(&chain, Behaviour::Honest);
     sim.run(1_000);
     sim.disconnect(first);
     sim.run(2_000);
-    sim.connect(2, chain, Behavior::Honest);
+    sim.connect(&chain, Behaviour::Honest);
     sim.run(30_000);
     assert_eq!(sim.tip().0, 3_000);
     assert!(sim.misbehaviors.is_empty());
@@ -349,19 +345,19 @@ fn sync_resumes_after_a_peer_disconnects() {
 /// Covers scenario P16.
 #[test]
 fn best_valid_branch_replaces_an_invalid_branch_with_more_work() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let good = branch(&[], 1, 20);
     let mut bad = vec![good[0]];
     bad.extend(branch(&good[..1], 2, 59));
-    sim.make_invalid(bad[1].hash());
-    let liar = sim.connect(1, bad, Behavior::Honest);
+    sim.block_store.invalid_bodies.insert(bad[1].hash());
+    let liar = sim.connect(&bad, Behaviour::Honest);
     sim.run(10_000);
     assert_eq!(sim.tip().0, 1);
     assert!(
         sim.misbehaviors
             .contains(&(liar, SyncMisbehavior::InvalidBlock))
     );
-    sim.connect(2, good.clone(), Behavior::Honest);
+    sim.connect(&good, Behaviour::Honest);
     sim.run(40_000);
     assert_eq!(sim.tip(), (20, good[19].hash()));
 }
@@ -370,22 +366,17 @@ fn best_valid_branch_replaces_an_invalid_branch_with_more_work() {
 /// the sender's latest status.
 #[test]
 fn unknown_parent_triggers_a_headers_request() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let ours = branch(&[], 1, 5);
     let theirs = branch(&[], 2, 9);
     sim.own(&ours);
-    let key = sim.connect(1, theirs[..5].to_vec(), Behavior::Honest);
+    let key = sim.connect(&theirs[..5], Behaviour::Honest);
     sim.run(1_000);
     assert_eq!(sim.tip(), (5, ours[4].hash()), "equal work: the first wins");
-    sim.peers.get_mut(&key).unwrap().chain.clone_from(&theirs);
+    sim.set_chain_silently(key, &theirs);
     sim.event(SyncEvent::UnknownParent { peer: key });
     sim.run(1_100);
-    let status = PeerStatus {
-        best_hash: theirs[8].hash(),
-        best_height: 9,
-        work: work(9),
-    };
-    sim.event(SyncEvent::PeerStatus { peer: key, status });
+    sim.set_chain(key, &theirs);
     sim.run(1_500);
     assert_eq!(sim.tip(), (9, theirs[8].hash()));
 }
@@ -393,38 +384,38 @@ fn unknown_parent_triggers_a_headers_request() {
 /// Headers whose blocks never arrive must not keep the node in IBD, which would stop mining.
 ///
 /// ```text
-/// genesis ── a1 … a10 ── a11 … a15   (ours up to a10; peer 2 has all)
+/// genesis ── a1 … a10 ── a11 … a15   (ours up to a10; peer 3 has all)
 ///        └── b1 … b40                (peer 1: more work; leaves before it sends a body)
 /// ```
 #[test]
 fn headers_with_withheld_blocks_do_not_count_as_ibd() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let good = branch(&[], 1, 15);
     let withheld = branch(&[], 2, 40);
     sim.own(&good[..10]);
-    let bad = sim.connect(1, withheld, Behavior::WithholdsBlocks);
+    let bad = sim.connect(&withheld, Behaviour::Withholds);
     sim.run(1_000);
     assert!(matches!(
-        sim.sync.state(),
+        sim.sync().state(),
         SyncState::Blocks { target: 40, .. }
     ));
     sim.run(20_000);
-    assert_eq!(sim.sync.state(), SyncState::Synced { height: 10 });
-    assert_eq!(sim.sync.blocks_behind(), 0);
-    assert!(!sim.sync.is_downloading());
+    assert_eq!(sim.sync().state(), SyncState::Synced { height: 10 });
+    assert_eq!(sim.sync().blocks_behind(), 0);
+    assert!(!sim.sync().is_downloading());
     sim.disconnect(bad);
     // Reconnecting does not count as progress.
     sim.run(21_000);
     let again = branch(&[], 2, 40);
-    let bad = sim.connect(3, again, Behavior::WithholdsBlocks);
+    let bad = sim.connect(&again, Behaviour::Withholds);
     sim.run(22_000);
-    assert!(!sim.sync.is_downloading());
+    assert!(!sim.sync().is_downloading());
     sim.disconnect(bad);
     // The best available chain is downloaded, although headers with more work are known.
-    sim.connect(2, good.clone(), Behavior::Honest);
+    sim.connect(&good, Behaviour::Honest);
     sim.run(25_000);
     assert_eq!(sim.tip(), (15, good[14].hash()));
-    assert_eq!(sim.sync.state(), SyncState::Synced { height: 15 });
+    assert_eq!(sim.sync().state(), SyncState::Synced { height: 15 });
 }
 
 /// An honest peer relays the header of a block that the miner withholds. The peer's own chain must
@@ -432,19 +423,19 @@ fn headers_with_withheld_blocks_do_not_count_as_ibd() {
 ///
 /// ```text
 /// genesis ── a1 … a3            (ours)
-///        ├── b1 … b5            (peer 1, who has relayed the header of c7)
-///        └── c1 … c7            (peer 2 sends the headers alone)
+///        ├── b1 … b5            (peer 2, who has relayed the header of c7)
+///        └── c1 … c7            (peer 1 sends the headers alone)
 /// ```
 ///
 /// Covers scenario P5.
 #[test]
 fn peer_relaying_a_withheld_block_still_serves_its_own_chain() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     sim.own(&branch(&[], 1, 3));
     let (theirs, withheld) = (branch(&[], 2, 5), branch(&[], 3, 7));
-    sim.connect(2, withheld.clone(), Behavior::SendsNoBlocks);
+    sim.connect(&withheld, Behaviour::SendsNoBlocks);
     sim.run(1_000);
-    let honest = sim.connect(1, theirs.clone(), Behavior::Honest);
+    let honest = sim.connect(&theirs, Behaviour::Honest);
     let status = PeerStatus {
         best_hash: withheld[6].hash(),
         best_height: 7,
@@ -457,13 +448,7 @@ fn peer_relaying_a_withheld_block_still_serves_its_own_chain() {
     assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
     // The withheld chain is retried periodically, but new blocks on the honest chain still arrive.
     let longer = [theirs.clone(), branch(&theirs, 4, 1)].concat();
-    sim.peers.get_mut(&peer).unwrap().chain.clone_from(&longer);
-    let status = PeerStatus {
-        best_hash: longer[5].hash(),
-        best_height: 6,
-        work: work(6),
-    };
-    sim.event(SyncEvent::PeerStatus { peer, status });
+    sim.set_chain(peer, &longer);
     sim.run(240_000);
     assert_eq!(sim.tip(), (6, longer[5].hash()));
 }
@@ -473,17 +458,17 @@ fn peer_relaying_a_withheld_block_still_serves_its_own_chain() {
 /// Covers scenario P16.
 #[test]
 fn unproven_claim_expires() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 10);
     sim.own(&chain);
-    let key = sim.connect(1, branch(&[], 7, 90), Behavior::Silent);
+    let key = sim.connect(&branch(&[], 7, 90), Behaviour::Silent);
     assert!(matches!(
-        sim.sync.state(),
+        sim.sync().state(),
         SyncState::Headers { target: 90, .. }
     ));
     sim.run(3_000);
-    assert_eq!(sim.sync.state(), SyncState::Synced { height: 10 });
-    assert_eq!(sim.sync.blocks_behind(), 0);
+    assert_eq!(sim.sync().state(), SyncState::Synced { height: 10 });
+    assert_eq!(sim.sync().blocks_behind(), 0);
     // A new claim gets no grace period until the peer has proven something.
     let status = PeerStatus {
         best_hash: BlockHash::from_bytes([9; 32]),
@@ -491,18 +476,18 @@ fn unproven_claim_expires() {
         work: work(1_000),
     };
     sim.event(SyncEvent::PeerStatus { peer: key, status });
-    assert_eq!(sim.sync.state(), SyncState::Synced { height: 10 });
+    assert_eq!(sim.sync().state(), SyncState::Synced { height: 10 });
 }
 
 /// A refuted claim is retried after a minute, because the peer may have the headers by then.
 #[test]
 fn refuted_claim_is_retried() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 30);
-    let key = sim.connect(1, chain, Behavior::Discontinuous);
+    let key = sim.connect(&chain, Behaviour::Discontinuous);
     sim.run(50_000);
     assert_eq!(sim.tip().0, 0);
-    sim.peers.get_mut(&key).unwrap().behavior = Behavior::Honest;
+    sim.peer(key).behaviour = Behaviour::Honest;
     sim.run(70_000);
     assert_eq!(sim.tip().0, 30);
 }
@@ -510,12 +495,12 @@ fn refuted_claim_is_retried() {
 /// A delayed status must not discard the chain that the peer's headers have proven.
 #[test]
 fn delayed_status_does_not_undo_proven_headers() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 2_000);
-    let peer = sim.connect(1, chain, Behavior::Honest);
+    let peer = sim.connect(&chain, Behaviour::Honest);
     sim.run(200);
     let status = PeerStatus {
-        best_hash: sim.genesis(),
+        best_hash: sim.block_store.genesis,
         best_height: 0,
         work: work(0),
     };
@@ -527,10 +512,10 @@ fn delayed_status_does_not_undo_proven_headers() {
 /// After many peers have failed to deliver a block, it is retried with backoff.
 #[test]
 fn blocks_are_retried_after_many_peers_fail() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 3);
-    for key in 1..=12 {
-        sim.connect(key, chain.clone(), Behavior::SendsNoBlocks);
+    for _ in 0..12 {
+        sim.connect(&chain, Behaviour::SendsNoBlocks);
     }
     sim.run(10_000);
     let requested: usize = sim.requested.values().sum();
@@ -538,7 +523,57 @@ fn blocks_are_retried_after_many_peers_fail() {
         (36..2_000).contains(&requested),
         "{requested} blocks requested"
     );
-    sim.peers.get_mut(&PeerKey(4)).unwrap().behavior = Behavior::Honest;
+    sim.peer(PeerKey(4)).behaviour = Behaviour::Honest;
     sim.run(20_000);
     assert_eq!(sim.tip().0, 3);
+}
+
+#[test]
+fn released_events_and_actions_download_a_block() {
+    let mut sim = World::scripted(flat());
+    let (peer, headers) = (PeerKey(1), branch(&[], 0, 1));
+    let (header, hash) = (headers[0], sim.block_store.insert(headers[0], 300));
+    let (host, store) = (&mut sim.hosts[0], &sim.block_store);
+    let status = store.status(&hash);
+    let mut actions = host.sync.handle(0, Event::PeerStatus { peer, status });
+    for now in 1..=4 {
+        let event = match actions.remove(0) {
+            Action::RequestHeaders { request, .. } => Event::HeadersAnswered {
+                request,
+                headers: headers.clone(),
+            },
+            Action::JudgeHeaders { headers, least, .. } => {
+                let start = HeaderChain::from_genesis(&store.spec);
+                let outcome = check_headers_work(&store.spec, [0; 32], least, start, headers, NOW);
+                assert_eq!(outcome.unwrap().store, [header]);
+                host.chain.accept_header(store, &hash, NOW).unwrap();
+                Event::HeadersJudged {
+                    peer,
+                    verdict: HeadersValidationResult::Accepted,
+                    weighing: None,
+                    has: Some(status),
+                    facts: host.snapshot(store, Some(hash)),
+                }
+            }
+            Action::RequestBlocks { request, .. } => {
+                let transactions = Vec::new();
+                let blocks = vec![
+                    Block {
+                        header,
+                        transactions,
+                    }
+                    .into(),
+                ];
+                Event::BlocksAnswered { request, blocks }
+            }
+            Action::JudgeBlocks { .. } => Event::BlocksJudged {
+                verdicts: vec![(hash, host.chain.accept_body(store, &hash, NOW))],
+                facts: host.snapshot(store, None),
+            },
+            other => panic!("{other:?}"),
+        };
+        actions = host.sync.handle(now, event);
+    }
+    assert!(host.sync.tick(60_000).is_empty());
+    assert_eq!(host.sync.state(), SyncState::Synced { height: 1 });
 }

@@ -1,16 +1,15 @@
 //! Sync tests in which an honest peer's tip changes while a request is in flight.
 
-use super::node::{branch, flat, work};
-use super::peer::Behavior;
-use super::simulation::Simulation;
+use super::headers::{branch, flat, work};
+use super::sim::{Behaviour, World};
 use crate::network::sync::{PeerStatus, SyncEvent, SyncMisbehavior};
 
 /// The response was built before the peer had the blocks of its next status, and arrives after it.
 #[test]
 fn status_that_overtakes_a_headers_response_is_followed_at_once() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 1, 101);
-    let peer = sim.connect(1, chain[..75].to_vec(), Behavior::Honest);
+    let peer = sim.connect(&chain[..75], Behaviour::Honest);
     sim.set_chain(peer, &chain);
     sim.run(500);
     assert_eq!(sim.tip().0, 101);
@@ -20,8 +19,8 @@ fn status_that_overtakes_a_headers_response_is_followed_at_once() {
 /// The same race, when an orphan announcement has caused the request and the response is empty.
 #[test]
 fn status_that_overtakes_an_empty_response_is_followed_at_once() {
-    let mut sim = Simulation::new();
-    let peer = sim.connect(1, Vec::new(), Behavior::Honest);
+    let mut sim = World::scripted(flat());
+    let peer = sim.connect(&[], Behaviour::Honest);
     sim.event(SyncEvent::UnknownParent { peer });
     sim.set_chain(peer, &branch(&[], 1, 26));
     sim.run(500);
@@ -33,8 +32,8 @@ fn status_that_overtakes_an_empty_response_is_followed_at_once() {
 /// that its status never changes.
 #[test]
 fn claim_that_is_contradicted_once_is_checked_again_without_a_penalty() {
-    let mut sim = Simulation::new();
-    let peer = sim.connect(1, Vec::new(), Behavior::Honest);
+    let mut sim = World::scripted(flat());
+    let peer = sim.connect(&[], Behaviour::Honest);
     let chain = branch(&[], 1, 20);
     let status = PeerStatus {
         best_hash: chain[19].hash(),
@@ -42,7 +41,7 @@ fn claim_that_is_contradicted_once_is_checked_again_without_a_penalty() {
         work: work(20),
     };
     sim.event(SyncEvent::PeerStatus { peer, status });
-    sim.peers.get_mut(&peer).unwrap().chain = chain;
+    sim.set_chain_silently(peer, &chain);
     sim.run(6_000);
     assert_eq!(sim.tip().0, 20);
     assert_eq!(sim.misbehaviors, []);
@@ -53,9 +52,9 @@ fn claim_that_is_contradicted_once_is_checked_again_without_a_penalty() {
 /// Covers scenario P16.
 #[test]
 fn false_claims_that_keep_changing_are_penalized() {
-    let mut sim = Simulation::new();
-    let liar = sim.connect(1, Vec::new(), Behavior::Claims(1_000));
-    let mut status = sim.peers[&liar].status(&flat());
+    let mut sim = World::scripted(flat());
+    let liar = sim.connect(&[], Behaviour::Claims(1_000));
+    let mut status = sim.hosts[1].advertised_status(&sim.block_store);
     for header in branch(&[], 9, 20) {
         status.best_hash = header.hash();
         sim.event(SyncEvent::PeerStatus { peer: liar, status });
@@ -74,8 +73,8 @@ fn false_claims_that_keep_changing_are_penalized() {
 /// ```
 #[test]
 fn peer_that_leaves_its_chain_during_the_download_is_followed_promptly() {
-    let mut sim = Simulation::new();
-    let peer = sim.connect(1, branch(&[], 1, 50), Behavior::Honest);
+    let mut sim = World::scripted(flat());
+    let peer = sim.connect(&branch(&[], 1, 50), Behaviour::Honest);
     let shorter = branch(&[], 2, 30);
     sim.set_chain(peer, &shorter);
     sim.run(5_000);
@@ -86,10 +85,11 @@ fn peer_that_leaves_its_chain_during_the_download_is_followed_promptly() {
 /// A peer at the end of a slow link relays a header minutes before it has the block.
 #[test]
 fn block_is_fetched_as_soon_as_the_peer_that_relayed_it_reports_it() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 1, 1);
-    let peer = sim.connect(1, Vec::new(), Behavior::Honest);
-    sim.relay_header(peer, &chain[0]);
+    let peer = sim.connect(&[], Behaviour::Honest);
+    let hash = sim.block_store.insert(chain[0], 300);
+    sim.validate_gossip(0, peer, hash, false);
     sim.run(50_000);
     assert!(sim.requested[&peer] <= 5, "{:?}", sim.requested);
     sim.set_chain(peer, &chain);
@@ -99,10 +99,10 @@ fn block_is_fetched_as_soon_as_the_peer_that_relayed_it_reports_it() {
 
 #[test]
 fn peer_is_followed_as_soon_as_it_reaches_the_minimum_work() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     sim.minimum = work(50);
     let chain = branch(&[], 1, 60);
-    let peer = sim.connect(1, chain[..20].to_vec(), Behavior::Honest);
+    let peer = sim.connect(&chain[..20], Behaviour::Honest);
     sim.run(1_000);
     sim.set_chain(peer, &chain);
     sim.run(2_000);

@@ -1,9 +1,7 @@
 //! Sync tests with `invalidateblock` and `reconsiderblock`.
 
-use super::node::{branch, flat};
-use super::peer::Behavior;
-use super::simulation::Simulation;
-use crate::network::sync::SyncEvent;
+use super::headers::{branch, flat};
+use super::sim::{Behaviour, World};
 
 /// A claim on an invalid chain is ignored for a minute. After `reconsiderblock`, the node must not
 /// wait that out.
@@ -13,17 +11,14 @@ use crate::network::sync::SyncEvent;
 /// ```
 #[test]
 fn reconsidered_chain_is_downloaded_promptly() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let mut chain = branch(&[], 1, 5);
-    sim.make_invalid(chain[2].hash());
-    let peer = sim.connect(1, chain.clone(), Behavior::Honest);
+    sim.block_store.invalid_bodies.insert(chain[2].hash());
+    let peer = sim.connect(&chain, Behaviour::Honest);
     for _ in 0..7 {
         sim.run(sim.now + 70_000);
         chain.extend(branch(&chain, 1, 1));
-        let sender = sim.peers.get_mut(&peer).unwrap();
-        sender.chain.clone_from(&chain);
-        let status = sender.status(&flat());
-        sim.event(SyncEvent::PeerStatus { peer, status });
+        sim.set_chain(peer, &chain);
     }
     sim.run(sim.now + 1_000);
     assert_eq!(sim.tip(), (2, chain[1].hash()));
@@ -41,21 +36,18 @@ fn reconsidered_chain_is_downloaded_promptly() {
 /// ```
 #[test]
 fn peer_on_an_invalid_chain_is_rarely_queried() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let (ours, theirs) = (branch(&[], 2, 40), branch(&[], 1, 530));
     sim.own(&ours[..10]);
-    sim.make_invalid(theirs[2].hash());
-    let peer = sim.connect(1, theirs[..500].to_vec(), Behavior::Honest);
+    sim.block_store.invalid_bodies.insert(theirs[2].hash());
+    let peer = sim.connect(&theirs[..500], Behaviour::Honest);
     for (mine, next) in ours[10..].iter().zip(501..) {
         sim.run(sim.now + 10_000);
         sim.own(std::slice::from_ref(mine));
-        let sender = sim.peers.get_mut(&peer).unwrap();
-        sender.chain = theirs[..next].to_vec();
-        let status = sender.status(&flat());
-        sim.event(SyncEvent::PeerStatus { peer, status });
+        sim.set_chain(peer, &theirs[..next]);
     }
     assert_eq!(sim.tip().0, 40);
-    let responses = sim.peers[&peer].headers_sent / 500;
+    let responses = sim.peer(peer).headers_sent / 500;
     assert!(
         (2..=14).contains(&responses),
         "{responses} responses in five minutes"
@@ -70,21 +62,18 @@ fn peer_on_an_invalid_chain_is_rarely_queried() {
 /// ```
 #[test]
 fn peer_that_leaves_the_invalid_chain_is_followed_promptly() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let old = branch(&[], 1, 100);
-    let peer = sim.connect(1, old.clone(), Behavior::Honest);
+    let peer = sim.connect(&old, Behaviour::Honest);
     sim.run(sim.now + 20_000);
     assert_eq!(sim.tip().0, 100);
     let mut new = old[..49].to_vec();
     new.extend(branch(&new, 2, 10));
-    let sender = sim.peers.get_mut(&peer).unwrap();
-    sender.chain.clone_from(&new);
-    let status = sender.status(&flat());
-    sim.event(SyncEvent::PeerStatus { peer, status });
+    sim.set_chain(peer, &new);
     sim.run(sim.now + 70_000);
     assert_eq!(sim.tip().0, 100, "the peer's new chain has less work");
     sim.invalidate(old[49].hash());
-    sim.event(SyncEvent::PeerStatus { peer, status });
+    sim.set_chain(peer, &new);
     sim.run(sim.now + 6_000);
     assert_eq!(sim.tip(), (59, new[58].hash()));
 }
@@ -97,20 +86,17 @@ fn peer_that_leaves_the_invalid_chain_is_followed_promptly() {
 /// ```
 #[test]
 fn peer_that_moves_to_a_longer_valid_chain_is_followed_at_once() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let (old, new) = (branch(&[], 1, 20), branch(&[], 2, 30));
     sim.own(&old[..1]);
     sim.invalidate(old[0].hash());
-    let peer = sim.connect(1, old[..1].to_vec(), Behavior::Honest);
+    let peer = sim.connect(&old[..1], Behaviour::Honest);
     for length in 2..=20 {
         sim.run(sim.now + 1_000);
         sim.set_chain(peer, &old[..length]);
     }
     sim.run(sim.now + 1_000);
-    assert_eq!(
-        sim.peers[&peer].headers_sent, 20,
-        "each header is sent once"
-    );
+    assert_eq!(sim.peer(peer).headers_sent, 20, "each header is sent once");
     sim.set_chain(peer, &new);
     sim.run(sim.now + 1_000);
     assert_eq!(sim.tip(), (30, new[29].hash()));
@@ -118,13 +104,13 @@ fn peer_that_moves_to_a_longer_valid_chain_is_followed_at_once() {
 
 #[test]
 fn peer_is_not_penalized_for_blocks_that_are_invalidated_in_transit() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     let chain = branch(&[], 1, 3);
-    let peer = sim.connect(1, chain.clone(), Behavior::Honest);
-    sim.peers.get_mut(&peer).unwrap().delay = 1_000;
+    let peer = sim.connect(&chain, Behaviour::Honest);
+    sim.peer(peer).delay = 1_000;
     sim.run(500);
     assert_eq!(sim.requested[&peer], 3);
-    sim.make_invalid(chain[0].hash());
+    sim.block_store.invalid_bodies.insert(chain[0].hash());
     sim.invalidate(chain[0].hash());
     sim.run(5_000);
     assert_eq!((sim.tip().0, sim.misbehaviors), (0, Vec::new()));

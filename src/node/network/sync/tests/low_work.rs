@@ -6,9 +6,8 @@ use proptest::prelude::*;
 use quarry_core::consensus::HeaderChain;
 use quarry_core::primitives::BlockHeader;
 
-use super::node::{NOW, branch, flat, grow, steep, work};
-use super::peer::Behavior;
-use super::simulation::Simulation;
+use super::headers::{NOW, branch, flat, grow, steep, work};
+use super::sim::{Behaviour, World};
 use crate::network::sync::{HeadersPresync, PresyncError, SyncMisbehavior};
 
 /// Minimum number of headers that the attacker sends in each test.
@@ -34,8 +33,8 @@ fn flood() -> Vec<BlockHeader> {
 }
 
 /// Runs until `peer` has sent the flood.
-fn run_flood(sim: &mut Simulation, peer: crate::network::sync::PeerKey) {
-    while sim.peers[&peer].headers_sent < FLOOD {
+fn run_flood(sim: &mut World, peer: crate::network::sync::PeerKey) {
+    while sim.peer(peer).headers_sent < FLOOD {
         assert!(sim.now < 3_600_000, "the flood was not sent in time");
         sim.run(sim.now + 10_000);
     }
@@ -49,14 +48,14 @@ fn run_flood(sim: &mut Simulation, peer: crate::network::sync::PeerKey) {
 /// Covers scenario H5.
 #[test]
 fn long_low_work_chain_is_not_stored() {
-    let mut sim = Simulation::with_spec(steep());
+    let mut sim = World::scripted(steep());
     sim.own(&honest()[..400]);
-    let attacker = sim.connect(1, flood(), Behavior::InflatesWork);
-    sim.connect(2, honest().to_vec(), Behavior::Honest);
+    let attacker = sim.connect(&flood(), Behaviour::Claims(1 << 60));
+    sim.connect(honest(), Behaviour::Honest);
     run_flood(&mut sim, attacker);
     assert_eq!(sim.header_count(), 420, "nothing of the flood is stored");
     assert_eq!(sim.tip().0, 420, "honest blocks are fetched meanwhile");
-    assert!((1..=HeadersPresync::MAX_BYTES).contains(&sim.peak_presync_bytes));
+    assert!((1..=HeadersPresync::MAX_BYTES).contains(&sim.report.max_presync_bytes));
     sim.run(sim.now + 10_000);
     assert!(
         sim.misbehaviors
@@ -75,14 +74,14 @@ fn long_low_work_chain_is_not_stored() {
 /// Covers scenario H5.
 #[test]
 fn low_work_branches_are_not_stored() {
-    let mut sim = Simulation::with_spec(steep());
+    let mut sim = World::scripted(steep());
     sim.own(&honest()[..400]);
-    let attacker = sim.connect(1, Vec::new(), Behavior::Branches);
-    sim.connect(2, honest().to_vec(), Behavior::Honest);
+    let attacker = sim.connect(&[], Behaviour::Branches);
+    sim.connect(honest(), Behaviour::Honest);
     run_flood(&mut sim, attacker);
     assert_eq!(sim.header_count(), 420, "nothing of the flood is stored");
     assert_eq!(sim.tip().0, 420);
-    assert!((1..=HeadersPresync::MAX_BYTES).contains(&sim.peak_presync_bytes));
+    assert!((1..=HeadersPresync::MAX_BYTES).contains(&sim.report.max_presync_bytes));
     let misbehavior = (attacker, SyncMisbehavior::UnconnectedHeaders);
     assert!(
         !sim.misbehaviors.is_empty() && sim.misbehaviors.iter().all(|found| *found == misbehavior)
@@ -94,15 +93,15 @@ fn low_work_branches_are_not_stored() {
 /// Covers scenario H5.
 #[test]
 fn slow_floods_do_not_delay_honest_peers() {
-    let mut sim = Simulation::with_spec(steep());
+    let mut sim = World::scripted(steep());
     sim.own(&honest()[..400]);
     let flood = flood();
-    for key in 1..=3 {
-        let attacker = sim.connect(key, flood.clone(), Behavior::InflatesWork);
-        sim.peers.get_mut(&attacker).unwrap().delay = 1_900;
+    for _ in 0..3 {
+        let attacker = sim.connect(&flood, Behaviour::Claims(1 << 60));
+        sim.peer(attacker).delay = 1_900;
     }
     sim.run(10_000);
-    sim.connect(4, honest().to_vec(), Behavior::Honest);
+    sim.connect(honest(), Behaviour::Honest);
     sim.run(20_000);
     assert_eq!((sim.header_count(), sim.tip().0), (420, 420));
 }
@@ -112,18 +111,18 @@ fn slow_floods_do_not_delay_honest_peers() {
 /// Covers scenario H5.
 #[test]
 fn minimum_chain_work_protects_a_new_node() {
-    let mut sim = Simulation::with_spec(steep());
+    let mut sim = World::scripted(steep());
     let spec = steep();
     let mut known = HeaderChain::from_genesis(&spec);
     for header in &honest()[..400] {
         known.extend(&spec, header, &header.hash(), NOW).unwrap();
     }
     sim.minimum = known.work();
-    let line = sim.connect(1, flood(), Behavior::InflatesWork);
-    let branches = sim.connect(2, Vec::new(), Behavior::Branches);
+    let line = sim.connect(&flood(), Behaviour::Claims(1 << 60));
+    let branches = sim.connect(&[], Behaviour::Branches);
     run_flood(&mut sim, line);
     assert_eq!(sim.header_count(), 0);
-    sim.connect(3, honest().to_vec(), Behavior::Honest);
+    sim.connect(honest(), Behaviour::Honest);
     run_flood(&mut sim, branches);
     assert_eq!((sim.header_count(), sim.tip().0), (420, 420));
 }
@@ -134,13 +133,13 @@ fn minimum_chain_work_protects_a_new_node() {
 /// Covers scenario H5.
 #[test]
 fn new_node_stores_few_branches() {
-    let mut sim = Simulation::new();
-    let attacker = sim.connect(1, Vec::new(), Behavior::Branches);
+    let mut sim = World::scripted(flat());
+    let attacker = sim.connect(&[], Behaviour::Branches);
     run_flood(&mut sim, attacker);
     assert!((2_000..=FLOOD / 5).contains(&sim.header_count()));
     // The attacker withholds its blocks, so the honest chain is the sync target despite less work.
     let chain = branch(&[], 1, 300);
-    sim.connect(2, chain.clone(), Behavior::Honest);
+    sim.connect(&chain, Behaviour::Honest);
     sim.run(sim.now + 120_000);
     assert_eq!(sim.tip(), (300, chain[299].hash()));
 }
@@ -151,26 +150,29 @@ fn new_node_stores_few_branches() {
 /// ```
 #[test]
 fn most_work_chain_wins_across_many_responses() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     sim.own(&branch(&[], 1, 3_000));
     let heavier = branch(&[], 2, 7_000);
-    let peer = sim.connect(1, heavier.clone(), Behavior::Honest);
+    let peer = sim.connect(&heavier, Behaviour::Honest);
     sim.run(60_000);
     assert_eq!(sim.tip(), (7_000, heavier[6_999].hash()));
-    assert!(sim.peak_presync_bytes > 0, "the chain needed a presync");
+    assert!(
+        sim.report.max_presync_bytes > 0,
+        "the chain needed a presync"
+    );
     // The headers needed to prove the work are sent twice, and the rest once.
-    assert_eq!(sim.peers[&peer].headers_sent, 4_000 + 7_000);
+    assert_eq!(sim.peer(peer).headers_sent, 4_000 + 7_000);
     assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
 }
 
 /// Newly mined blocks with unknown parents must not restart a presync.
 #[test]
 fn block_announcements_do_not_restart_presync() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     // The last response of the presync pass is not full.
     sim.minimum = work(4_500);
     let chain = branch(&[], 2, 5_000);
-    let peer = sim.connect(1, chain, Behavior::Honest);
+    let peer = sim.connect(&chain, Behaviour::Honest);
     for _ in 0..50 {
         sim.run(sim.now + 100);
         sim.event(crate::network::sync::SyncEvent::UnknownParent { peer });
@@ -183,10 +185,10 @@ fn block_announcements_do_not_restart_presync() {
 /// Covers scenario H5.
 #[test]
 fn headers_that_differ_on_redownload_are_not_stored() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     sim.own(&branch(&[], 1, 3_000));
     let theirs = branch(&[], 2, 5_000);
-    let attacker = sim.connect(1, theirs, Behavior::SwitchesChain);
+    let attacker = sim.connect(&theirs, Behaviour::SwitchesChain);
     sim.run(20_000);
     assert_eq!(sim.header_count(), 3_000);
     assert_eq!(sim.misbehaviors, [(attacker, SyncMisbehavior::FalseClaim)]);
@@ -196,15 +198,12 @@ fn headers_that_differ_on_redownload_are_not_stored() {
 /// which would get them banned within two minutes.
 #[test]
 fn honest_peers_below_minimum_work_are_not_penalized() {
-    let mut sim = Simulation::new();
+    let mut sim = World::scripted(flat());
     sim.minimum = work(4_500);
     let mut chain = branch(&[], 1, 2_000);
-    let peer = sim.connect(1, chain.clone(), Behavior::Honest);
-    let send_status = |sim: &mut Simulation, chain: &[BlockHeader]| {
-        let sender = sim.peers.get_mut(&peer).unwrap();
-        sender.chain = chain.to_vec();
-        let status = sender.status(&flat());
-        sim.event(crate::network::sync::SyncEvent::PeerStatus { peer, status });
+    let peer = sim.connect(&chain, Behaviour::Honest);
+    let send_status = |sim: &mut World, chain: &[BlockHeader]| {
+        sim.set_chain(peer, chain);
         sim.run(sim.now + 10_000);
     };
     for _ in 0..12 {
@@ -213,7 +212,7 @@ fn honest_peers_below_minimum_work_are_not_penalized() {
     }
     assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
     assert_eq!(sim.header_count(), 0);
-    let sent = sim.peers[&peer].headers_sent;
+    let sent = sim.peer(peer).headers_sent;
     assert!(sent < 4 * chain.len(), "{sent} headers for as many tips");
     chain.extend(branch(&chain, 1, 3_000));
     for _ in 0..12 {

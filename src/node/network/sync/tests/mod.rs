@@ -1,10 +1,10 @@
-//! Tests of the sync state machine against simulated peers, in virtual time.
+//! Tests of the sync state machine in virtual time: against scripted peers, and in random networks.
 
 mod cases;
 mod claims;
+mod headers;
 mod invalid;
 mod low_work;
-mod node;
-mod peer;
-mod simulation;
+mod networks;
+mod sim;
 mod slow_links;

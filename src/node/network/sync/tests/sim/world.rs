@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use quarry_core::primitives::BlockHash;
-use quarry_node::network::sync::{Event as SyncEvent, PeerKey, RequestFailure, RequestId};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{BlockHash, Work};
 
-use crate::chain::{BlockStore, Chain};
-use crate::driver::Task;
-use crate::host::Host;
-use crate::links::{Link, Message, Session};
-use crate::plan::{
-    END, FAILURES_END, LAST_BLOCKS, Plan, SECOND, ScheduledChange, SimRng, TIE_BREAKER,
-};
+use super::chain::{BlockStore, Chain};
+use super::driver::Task;
+use super::host::Host;
+use super::links::{Link, Message, Session};
+use super::plan::{FAILURES_END, LAST_BLOCKS, Plan, SECOND, ScheduledChange, SimRng, TIE_BREAKER};
+use crate::network::sync::{PeerKey, RequestFailure, RequestId, SyncEvent, SyncMisbehavior};
 
 /// Interval of a host's timer tick, in milliseconds.
 const TICK: u64 = 500;
+const SCRIPTED_TICK: u64 = 100;
 /// Interval of a host's status polls.
 const POLL: u64 = 10 * SECOND;
 
@@ -67,6 +67,14 @@ pub struct World {
     /// Time since which all honest hosts have had the same tip, after the failures ended.
     pub converged_at: Option<u64>,
     pub report: Report,
+    /// Minimum chain work.
+    pub minimum: Work,
+    /// Whether only host 0 runs sync. The remaining fields then record what it does.
+    pub is_scripted: bool,
+    pub misbehaviors: Vec<(PeerKey, SyncMisbehavior)>,
+    /// Number of blocks requested, per peer.
+    pub requested: BTreeMap<PeerKey, usize>,
+    pub in_flight: BTreeMap<RequestId, PeerKey>,
 }
 
 /// Statistics of a run.
@@ -79,6 +87,7 @@ pub struct Report {
     pub presyncs: u64,
     pub bans: u64,
     pub max_requests: usize,
+    pub max_validating: usize,
     pub max_held_bytes: usize,
     pub max_presync_bytes: usize,
 }
@@ -93,6 +102,7 @@ impl Report {
         self.presyncs += other.presyncs;
         self.bans += other.bans;
         self.max_requests = self.max_requests.max(other.max_requests);
+        self.max_validating = self.max_validating.max(other.max_validating);
         self.max_held_bytes = self.max_held_bytes.max(other.max_held_bytes);
         self.max_presync_bytes = self.max_presync_bytes.max(other.max_presync_bytes);
     }
@@ -102,7 +112,7 @@ impl World {
     pub fn new(seed: u64, hosts: Option<usize>) -> Self {
         let mut rng = SimRng::new(seed);
         let plan = Plan::new(&mut rng, hosts);
-        let mut block_store = BlockStore::new();
+        let mut block_store = BlockStore::new(ChainSpec::regtest());
         let mut full = Chain::new(block_store.genesis);
         for height in 0..plan.history {
             let tip = full.tip();
@@ -134,25 +144,14 @@ impl World {
                 latency: *latency,
                 rate: *rate,
                 loss: *loss,
-                session: None,
-                busy_until: [0; 2],
-                dialling: false,
+                ..Link::default()
             })
             .collect();
         let mut world = Self {
-            now: 0,
-            block_store,
-            hosts,
             links,
             rng,
-            queue: BTreeMap::new(),
-            sequence: 0,
-            sides: None,
             spacing: plan.spacing,
-            last_peer_key: 0,
-            trace: 0xcbf2_9ce4_8422_2325,
-            converged_at: None,
-            report: Report::default(),
+            ..Self::of(block_store, hosts)
         };
         for link in 0..world.links.len() {
             world.dial_soon(link);
@@ -168,16 +167,38 @@ impl World {
         world
     }
 
-    /// Processes events until the deadline.
-    pub fn run(&mut self) {
-        while let Some(((time, _), sim_event)) = self.queue.pop_first() {
-            if time > END {
-                break;
-            }
-            self.now = time;
+    /// A world without links or events.
+    pub fn of(block_store: BlockStore, hosts: Vec<Host>) -> Self {
+        Self {
+            now: 0,
+            block_store,
+            hosts,
+            links: Vec::new(),
+            rng: SimRng::new(0),
+            queue: BTreeMap::new(),
+            sequence: 0,
+            sides: None,
+            spacing: 0,
+            last_peer_key: 0,
+            trace: 0xcbf2_9ce4_8422_2325,
+            converged_at: None,
+            report: Report::default(),
+            minimum: Work::ZERO,
+            is_scripted: false,
+            misbehaviors: Vec::new(),
+            requested: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
+        }
+    }
+
+    /// Processes the events up to the time `until`.
+    pub fn run(&mut self, until: u64) {
+        while let Some(next) = self.queue.first_entry().filter(|it| it.key().0 <= until) {
+            self.now = next.key().0;
+            let sim_event = next.remove();
             self.dispatch(sim_event);
         }
-        self.now = END;
+        self.now = until;
     }
 
     pub fn at(&mut self, time: u64, sim_event: SimEvent) {
@@ -196,7 +217,7 @@ impl World {
         }
     }
 
-    fn dispatch(&mut self, sim_event: SimEvent) {
+    pub fn dispatch(&mut self, sim_event: SimEvent) {
         match sim_event {
             SimEvent::Deliver {
                 link,
@@ -214,13 +235,18 @@ impl World {
             SimEvent::LinkTimeout { link, session } => {
                 let is_same = self.session(link) == Some(session);
                 if is_same && self.is_cut(link) {
-                    self.disconnect(link);
+                    self.close(link);
                 }
             }
             SimEvent::Tick(host, incarnation) => {
                 if self.hosts[host].incarnation == incarnation {
                     self.tick(host);
-                    self.after(TICK, SimEvent::Tick(host, incarnation));
+                    let pause = if self.is_scripted {
+                        SCRIPTED_TICK
+                    } else {
+                        TICK
+                    };
+                    self.after(pause, SimEvent::Tick(host, incarnation));
                 }
             }
             SimEvent::Poll(host, incarnation) => {
@@ -288,7 +314,7 @@ impl World {
                 self.hosts[host].crash(&self.block_store, keeps_disk);
                 for link in 0..self.links.len() {
                     if self.links[link].ends.contains(&host) {
-                        self.disconnect(link);
+                        self.close(link);
                     }
                 }
             }
@@ -354,7 +380,7 @@ impl World {
     }
 
     /// Closes a connection, notifies both ends and schedules a redial.
-    pub fn disconnect(&mut self, link: usize) {
+    pub fn close(&mut self, link: usize) {
         let Some(session) = self.links[link].session.take() else {
             return;
         };
@@ -370,7 +396,9 @@ impl World {
     /// backoff, and too many losses break the connection.
     pub fn send(&mut self, from: usize, at: usize, message: Message) {
         let link = &mut self.links[at];
-        let Some(session) = link.session else { return };
+        let Some(session) = link.session.filter(|_| !self.is_scripted) else {
+            return;
+        };
         let bytes = size_of(&self.block_store, &message);
         let end = link.end(from);
         let mut sent = link.busy_until[end].max(self.now) + bytes / link.rate;
@@ -382,7 +410,7 @@ impl World {
         link.busy_until[end] = sent;
         let (to, latency) = (link.other(from), link.latency);
         if backoff > 200 << 6 {
-            self.disconnect(at);
+            self.close(at);
             return;
         }
         self.report.messages += 1;
@@ -482,7 +510,7 @@ impl World {
 
 fn size_of(block_store: &BlockStore, message: &Message) -> u64 {
     match message {
-        Message::Status { .. } => 200,
+        Message::Status { .. } | Message::RateLimited(_) => 200,
         Message::Block {
             hash,
             is_full: true,

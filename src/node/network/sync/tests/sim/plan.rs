@@ -63,6 +63,24 @@ pub enum Behaviour {
     InflatesWork,
     /// Advertises inflated work and responds with fabricated low-work headers.
     Floods,
+    /// Responds to block requests promptly with no blocks.
+    SendsNoBlocks,
+    /// Sends all requested blocks except the first.
+    SkipsFirstBlock,
+    /// Adds an unrequested block to each response.
+    Unsolicited,
+    /// Claims the work of this many blocks, regardless of its chain.
+    Claims(u64),
+    /// Sends non-contiguous headers.
+    Discontinuous,
+    /// Ignores the locator and sends its last 10 headers.
+    IgnoresLocator,
+    /// Rate-limits every second request.
+    RateLimits,
+    /// Claims far more work, and responds to each request with a new branch from the genesis block.
+    Branches,
+    /// Claims its real chain, but sends a different chain of the same length on redownload.
+    SwitchesChain,
 }
 
 /// A scheduled failure or recovery.

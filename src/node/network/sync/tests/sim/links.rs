@@ -1,7 +1,8 @@
 //! Simulated links between hosts: latency, bandwidth, loss and connection state.
 
 use quarry_core::primitives::{BlockHash, BlockHeader};
-use quarry_node::network::sync::{PeerKey, PeerStatus, RequestId};
+
+use crate::network::sync::{PeerKey, PeerStatus, RequestId};
 
 /// A simulated P2P message.
 #[derive(Debug, Clone)]
@@ -12,7 +13,10 @@ pub enum Message {
         is_response: bool,
     },
     /// A gossiped block: in full, or only its header.
-    Block { hash: BlockHash, is_full: bool },
+    Block {
+        hash: BlockHash,
+        is_full: bool,
+    },
     GetHeaders {
         request: RequestId,
         locator: Vec<BlockHash>,
@@ -31,9 +35,11 @@ pub enum Message {
         /// The bodies do not match their headers.
         mutated: bool,
     },
+    RateLimited(RequestId),
 }
 
 /// A link between two hosts, which reconnect whenever possible.
+#[derive(Default)]
 pub struct Link {
     pub ends: [usize; 2],
     /// One-way latency in milliseconds.

@@ -1,21 +1,21 @@
-//! Stands in for the network service: executes sync actions, serves peers, relays blocks and mines.
+//! Stands in for the network service: executes sync actions, relays blocks and mines.
 
 use std::sync::Arc;
 
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, Transaction, Work};
-use quarry_node::network::sync::{
-    Action, BlockValidationResult, CandidateTips, Event, HeadersPresync, HeadersValidationResult,
-    PeerKey, PresyncError, PresyncOutcome, RequestId, SyncMisbehavior, check_headers_work,
-    min_relay_height,
-};
-use quarry_node::network::{BanAction, Misbehavior};
-use quarry_node::wire::limits::BLOCKS_SOFT_LIMIT;
 
-use crate::chain::MISSING_WINDOW;
-use crate::host::peer_id;
-use crate::links::Message;
-use crate::plan::{Behaviour, SECOND};
-use crate::world::{SimEvent, World};
+use super::host::{Host, peer_id};
+use super::links::Message;
+use super::plan::{Behaviour, SECOND};
+use super::world::{SimEvent, World};
+use crate::network::limits::MISSING_WINDOW;
+use crate::network::sync::{
+    BlockValidationResult, BlocksResponse, CandidateTips, CheckedHeaders, HeadersPresync,
+    HeadersValidationResult, PeerKey, PresyncError, RequestFailure, RequestId, SyncAction,
+    SyncEvent, SyncMisbehavior, check_work, min_relay_height,
+};
+use crate::network::testing::ms;
+use crate::network::{BanAction, Misbehavior};
 
 /// Duration of a background validation task, in milliseconds.
 const TASK_MILLIS: u64 = 5;
@@ -43,15 +43,21 @@ pub enum Task {
 
 impl World {
     /// Feeds an event to the host's sync state machine and executes the resulting actions.
-    pub fn sync_event(&mut self, host: usize, event: Event) {
+    pub fn sync_event(&mut self, host: usize, event: SyncEvent) {
         let time = self.hosts[host].uptime(self.now);
-        let actions = self.hosts[host].sync.handle(time, event);
+        if let SyncEvent::HeadersReceived { request, .. }
+        | SyncEvent::BlocksReceived { request, .. }
+        | SyncEvent::RequestFailed { request, .. } = &event
+        {
+            self.in_flight.remove(request);
+        }
+        let actions = self.hosts[host].sync.on_event(ms(time), event);
         self.execute_all(host, actions);
     }
 
     pub fn tick(&mut self, host: usize) {
         let time = self.hosts[host].uptime(self.now);
-        let actions = self.hosts[host].sync.tick(time);
+        let actions = self.hosts[host].sync.on_tick(ms(time));
         self.execute_all(host, actions);
         self.check_sizes(host);
         if host == 0 {
@@ -59,7 +65,7 @@ impl World {
         }
     }
 
-    fn execute_all(&mut self, host: usize, actions: Vec<Action>) {
+    pub fn execute_all(&mut self, host: usize, actions: Vec<SyncAction>) {
         for action in actions {
             self.execute(host, action);
         }
@@ -79,9 +85,9 @@ impl World {
         }
     }
 
-    fn execute(&mut self, host: usize, action: Action) {
+    fn execute(&mut self, host: usize, action: SyncAction) {
         match action {
-            Action::RequestHeaders {
+            SyncAction::RequestHeaders {
                 peer,
                 request,
                 locator,
@@ -92,7 +98,7 @@ impl World {
                 15,
                 Message::GetHeaders { request, locator },
             ),
-            Action::RequestBlocks {
+            SyncAction::RequestBlocks {
                 peer,
                 request,
                 hashes,
@@ -103,11 +109,11 @@ impl World {
                 30,
                 Message::GetBlocks { request, hashes },
             ),
-            Action::JudgeHeaders {
+            SyncAction::ValidateHeaders {
                 peer,
                 headers,
-                least: min_work,
-                weighing: presync,
+                min_work,
+                presync,
             } => self.spawn_task(
                 host,
                 Task::Headers {
@@ -117,12 +123,24 @@ impl World {
                     presync,
                 },
             ),
-            Action::JudgeBlocks { blocks, .. } => self.spawn_task(host, Task::Blocks(blocks)),
-            Action::Misbehaved {
-                peer,
-                fault: misbehavior,
-            } => self.penalize(host, peer, misbehavior),
+            SyncAction::ValidateBlocks { blocks, .. } => self.submit(host, blocks),
+            SyncAction::Misbehaved { peer, misbehavior } => self.penalize(host, peer, misbehavior),
         }
+    }
+
+    /// Starts validating blocks, and checks the invariant that each follows its parent.
+    fn submit(&mut self, host: usize, blocks: Vec<Arc<Block>>) {
+        let Host {
+            chain, validating, ..
+        } = &mut self.hosts[host];
+        for block in &blocks {
+            let parent = &block.header.prev_block;
+            let follows = chain.has_body(parent) || validating.iter().rev().any(|it| it == parent);
+            assert!(follows, "block submitted before its parent");
+            validating.push(block.hash());
+        }
+        self.report.max_validating = self.report.max_validating.max(validating.len());
+        self.spawn_task(host, Task::Blocks(blocks));
     }
 
     fn spawn_task(&mut self, host: usize, task: Task) {
@@ -141,7 +159,11 @@ impl World {
         let Some(link) = self.hosts[host].peers.get(&peer).copied() else {
             return;
         };
-        self.send(host, link, message);
+        if !self.is_scripted {
+            self.send(host, link, message);
+        } else if self.request_from_script(peer, request, message) {
+            return;
+        }
         let incarnation = self.hosts[host].incarnation;
         self.after(
             seconds * SECOND,
@@ -163,6 +185,9 @@ impl World {
 
     /// Penalizes a peer, and checks the invariant that no honest peer is banned.
     fn penalize(&mut self, host: usize, peer: PeerKey, misbehavior: SyncMisbehavior) {
+        if self.is_scripted {
+            return self.misbehaviors.push((peer, misbehavior));
+        }
         let Some(link) = self.hosts[host].peers.get(&peer).copied() else {
             return;
         };
@@ -182,7 +207,7 @@ impl World {
             );
             self.report.bans += 1;
             self.hosts[host].banned.insert(other);
-            self.disconnect(link);
+            self.close(link);
         }
     }
 
@@ -204,7 +229,6 @@ impl World {
         let report = &mut self.report;
         report.max_requests = report.max_requests.max(sizes.requests);
         report.max_held_bytes = report.max_held_bytes.max(sizes.held_bytes);
-        report.max_presync_bytes = report.max_presync_bytes.max(sizes.weighing_bytes);
     }
 
     /// Completes a background validation task.
@@ -236,12 +260,15 @@ impl World {
         let now = self.hosts[host].unix(self.now);
         let (mut result, mut last) = (HeadersValidationResult::Accepted, None);
         let mut next_presync = None;
-        match self.check_headers_work(host, headers, min_work, presync, now) {
-            Ok(PresyncOutcome {
-                store,
-                weighing: presync,
-            }) => {
+        let invalid = &self.hosts[host].chain.invalid;
+        let is_invalid =
+            !invalid.is_empty() && headers.iter().any(|it| invalid.contains(&it.hash()));
+        match self.check_headers_work(host, headers, min_work.max(self.minimum), presync, now) {
+            _ if is_invalid => result = HeadersValidationResult::OnInvalid,
+            Ok(CheckedHeaders { store, presync }) => {
                 self.report.presyncs += u64::from(presync.is_some());
+                let bytes = presync.as_ref().map_or(0, |it| it.bytes());
+                self.report.max_presync_bytes = self.report.max_presync_bytes.max(bytes);
                 next_presync = presync;
                 for header in store {
                     let hash = header.hash();
@@ -262,12 +289,12 @@ impl World {
             // Simulated headers can violate only the future timestamp rule.
             Err(PresyncError::Rule(_)) => result = HeadersValidationResult::Future,
         }
-        let event = Event::HeadersJudged {
+        let event = SyncEvent::HeadersValidated {
             peer,
-            verdict: result,
-            weighing: next_presync,
+            result,
+            presync: next_presync,
             has: last.map(|hash| self.block_store.status(&hash)),
-            facts: self.hosts[host].snapshot(&self.block_store, last),
+            snapshot: self.hosts[host].snapshot(&self.block_store, last),
         };
         self.sync_event(host, event);
     }
@@ -279,14 +306,11 @@ impl World {
         min_work: Work,
         presync: Option<Box<HeadersPresync>>,
         now: u64,
-    ) -> Result<PresyncOutcome, PresyncError> {
+    ) -> Result<CheckedHeaders, PresyncError> {
         if let Some(mut presync) = presync {
             let store = presync.process(&headers, now)?;
             let presync = Some(presync).filter(|presync| !presync.is_done());
-            return Ok(PresyncOutcome {
-                store,
-                weighing: presync,
-            });
+            return Ok(CheckedHeaders { store, presync });
         }
         let chain = &self.hosts[host].chain;
         let known = headers
@@ -294,9 +318,9 @@ impl World {
             .take_while(|header| chain.has_header(&header.hash()));
         let known = known.count();
         let Some(first) = headers.get(known) else {
-            return Ok(PresyncOutcome {
+            return Ok(CheckedHeaders {
                 store: headers,
-                weighing: None,
+                presync: None,
             });
         };
         if !chain.has_header(&first.prev_block) {
@@ -304,11 +328,12 @@ impl World {
         }
         let start = self.block_store.get(&first.prev_block).chain.clone();
         let new = headers[known..].to_vec();
-        check_headers_work(&self.block_store.spec, SALT, min_work, start, new, now)
+        check_work(&self.block_store.spec, SALT, min_work, start, new, now)
     }
 
     fn validate_blocks(&mut self, host: usize, blocks: &[Arc<Block>]) {
         let now = self.hosts[host].unix(self.now);
+        self.hosts[host].validating.drain(..blocks.len());
         let mut results = Vec::new();
         let before = self.hosts[host].chain.tip();
         for block in blocks {
@@ -324,13 +349,7 @@ impl World {
             }
         }
         let snapshot = self.hosts[host].snapshot(&self.block_store, None);
-        self.sync_event(
-            host,
-            Event::BlocksJudged {
-                verdicts: results,
-                facts: snapshot,
-            },
-        );
+        self.sync_event(host, SyncEvent::BlocksValidated { results, snapshot });
         self.after_blocks(host, before);
     }
 
@@ -449,43 +468,24 @@ impl World {
                 }
                 if self.hosts[host].chain.has_header(&status.best_hash) {
                     let status = self.block_store.status(&status.best_hash);
-                    self.sync_event(host, Event::PeerHas { peer, status });
+                    self.sync_event(host, SyncEvent::PeerHas { peer, status });
                 }
-                self.sync_event(host, Event::PeerStatus { peer, status });
+                self.sync_event(host, SyncEvent::PeerStatus { peer, status });
             }
             Message::Block { hash, is_full } => {
                 self.on_gossiped_block(host, peer, link, hash, is_full)
             }
-            Message::GetHeaders { request, locator } => {
-                if let Some(headers) = self.headers_for(host, &locator) {
-                    self.send(host, link, Message::Headers { request, headers });
+            Message::GetHeaders { .. } | Message::GetBlocks { .. } => {
+                if let Some(response) = self.respond(host, message) {
+                    self.send(host, link, response);
                 }
             }
-            Message::GetBlocks { request, hashes } => {
-                let behaviour = self.hosts[host].behaviour;
-                if matches!(
-                    behaviour,
-                    Behaviour::Silent | Behaviour::Withholds | Behaviour::Floods
-                ) {
-                    return;
-                }
-                let chain = &self.hosts[host].chain;
-                let mut bytes = 0;
-                let hashes = hashes.into_iter().filter(|hash| chain.has_body(hash));
-                let hashes = hashes.take_while(|hash| {
-                    let is_within_limit = bytes <= BLOCKS_SOFT_LIMIT as u64;
-                    bytes += self.block_store.get(hash).bytes;
-                    is_within_limit
-                });
-                let response = Message::Blocks {
-                    request,
-                    hashes: hashes.collect(),
-                    mutated: behaviour == Behaviour::Mutates,
-                };
-                self.send(host, link, response);
+            Message::RateLimited(request) => {
+                let failure = RequestFailure::RateLimited;
+                self.sync_event(host, SyncEvent::RequestFailed { request, failure });
             }
             Message::Headers { request, headers } => {
-                self.sync_event(host, Event::HeadersAnswered { request, headers });
+                self.sync_event(host, SyncEvent::HeadersReceived { request, headers });
             }
             Message::Blocks {
                 request,
@@ -501,49 +501,10 @@ impl World {
                     },
                 };
                 let blocks = hashes.iter().map(|hash| Arc::new(block(hash))).collect();
-                self.sync_event(host, Event::BlocksAnswered { request, blocks });
+                let response = BlocksResponse::unprepared(blocks);
+                self.sync_event(host, SyncEvent::BlocksReceived { request, response });
             }
         }
-    }
-
-    fn headers_for(&mut self, host: usize, locator: &[BlockHash]) -> Option<Vec<BlockHeader>> {
-        match self.hosts[host].behaviour {
-            Behaviour::Silent => None,
-            Behaviour::Floods => Some(self.fake_headers(host)),
-            Behaviour::Honest
-            | Behaviour::Withholds
-            | Behaviour::Mutates
-            | Behaviour::InflatesWork => Some(
-                self.hosts[host]
-                    .chain
-                    .headers_after(&self.block_store, locator),
-            ),
-        }
-    }
-
-    /// Returns the headers of one of five fabricated branches that fork at genesis.
-    fn fake_headers(&mut self, host: usize) -> Vec<BlockHeader> {
-        if self.hosts[host].fake_tips.len() < 5 {
-            let mut last = self.block_store.genesis;
-            let salt = self.rng.next();
-            for height in 0..self.rng.between(50, 2_000) {
-                last = self
-                    .block_store
-                    .mine(&last, 1_600_000_000 + height, salt, 300);
-            }
-            self.hosts[host].fake_tips.push(last);
-        }
-        let flooder = &mut self.hosts[host];
-        flooder.floods += 1;
-        let mut at = flooder.fake_tips[flooder.floods % flooder.fake_tips.len()];
-        let mut headers = Vec::new();
-        while at != self.block_store.genesis {
-            let header = self.block_store.get(&at).header;
-            headers.push(header);
-            at = header.prev_block;
-        }
-        headers.reverse();
-        headers
     }
 
     /// Handles a gossiped block: relays it once its header is valid, then validates it.
@@ -565,7 +526,7 @@ impl World {
             return;
         }
         if !receiver.chain.has_header(&header.prev_block) {
-            self.sync_event(host, Event::UnknownParent { peer });
+            self.sync_event(host, SyncEvent::UnknownParent { peer });
             return;
         }
         let tip = self.block_store.height(&receiver.chain.tip());
@@ -591,7 +552,7 @@ impl World {
         );
     }
 
-    fn validate_gossip(&mut self, host: usize, peer: PeerKey, hash: BlockHash, is_full: bool) {
+    pub fn validate_gossip(&mut self, host: usize, peer: PeerKey, hash: BlockHash, is_full: bool) {
         let now = self.hosts[host].unix(self.now);
         let before = self.hosts[host].chain.tip();
         let chain = &mut self.hosts[host].chain;
@@ -604,10 +565,10 @@ impl World {
         let last = is_accepted.then_some(hash);
         if is_accepted && self.hosts[host].peers.contains_key(&peer) {
             let status = self.block_store.status(&hash);
-            self.sync_event(host, Event::PeerHas { peer, status });
+            self.sync_event(host, SyncEvent::PeerHas { peer, status });
         }
         let snapshot = self.hosts[host].snapshot(&self.block_store, last);
-        self.sync_event(host, Event::Facts(snapshot));
+        self.sync_event(host, SyncEvent::Snapshot(snapshot));
         self.after_blocks(host, before);
     }
 }

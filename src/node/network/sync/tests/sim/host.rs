@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use libp2p::PeerId;
 use quarry_core::primitives::{BlockHash, Work};
-use quarry_node::network::Scores;
-use quarry_node::network::sync::{CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, Sync};
 
-use crate::chain::{BlockStore, Chain};
-use crate::plan::Behaviour;
+use super::super::headers::work;
+use super::chain::{BlockStore, Chain};
+use super::plan::Behaviour;
+use crate::network::Scores;
+use crate::network::sync::{CandidateTips, ChainSnapshot, PeerKey, PeerStatus, Sync, SyncEvent};
 
 /// Unix time at the start of every simulation.
 const EPOCH: u64 = 1_700_000_000;
@@ -36,10 +37,18 @@ pub struct Host {
     pub syncing: bool,
     pub scores: Scores,
     pub banned: BTreeSet<usize>,
-    /// For a flooding host: the tips of its fabricated branches, and how many responses it has
-    /// sent.
+    /// The blocks that sync has submitted, and whose validation has not ended.
+    pub validating: Vec<BlockHash>,
+    /// The tips of a flooding host's fabricated branches.
     pub fake_tips: Vec<BlockHash>,
     pub floods: usize,
+    /// The requests that the host has received, and the headers that it has sent in response.
+    pub requests: u64,
+    pub headers_sent: usize,
+    /// Maximum blocks per response.
+    pub max_blocks: usize,
+    /// The response time of a scripted peer.
+    pub delay: u64,
 }
 
 impl Host {
@@ -70,6 +79,11 @@ impl Host {
             banned: BTreeSet::new(),
             fake_tips: Vec::new(),
             floods: 0,
+            validating: Vec::new(),
+            requests: 0,
+            headers_sent: 0,
+            max_blocks: usize::MAX,
+            delay: 50,
         }
     }
 
@@ -94,6 +108,7 @@ impl Host {
         self.stamp = 0;
         self.candidate_tips = CandidateTips::default();
         self.gossiped.clear();
+        self.validating.clear();
         self.snapshot_due = false;
         self.syncing = false;
         self.scores = Scores::default();
@@ -127,8 +142,8 @@ impl Host {
             .snapshot(block_store, &self.candidate_tips, self.stamp)
     }
 
-    pub fn snapshot_event(&mut self, block_store: &BlockStore) -> Event {
-        Event::Facts(self.snapshot(block_store, None))
+    pub fn snapshot_event(&mut self, block_store: &BlockStore) -> SyncEvent {
+        SyncEvent::Snapshot(self.snapshot(block_store, None))
     }
 
     /// Returns the status that the host advertises, which a malicious host may inflate.
@@ -140,9 +155,16 @@ impl Host {
                 best_height: actual.best_height + 3_000,
                 work: actual.work.checked_add(actual.work).unwrap_or(Work::ZERO),
             },
-            Behaviour::Honest | Behaviour::Silent | Behaviour::Withholds | Behaviour::Mutates => {
-                actual
-            }
+            Behaviour::Claims(blocks) => PeerStatus {
+                work: work(blocks),
+                ..actual
+            },
+            Behaviour::Branches => PeerStatus {
+                best_hash: BlockHash::from_bytes([0xbb; 32]),
+                best_height: 1_000_000,
+                work: work(1 << 60),
+            },
+            _ => actual,
         }
     }
 }

@@ -11,20 +11,12 @@
 //!
 //! `make sim SEEDS=…` runs more seeds; see `docs/dev/testing.md`.
 
-mod chain;
-mod driver;
-mod host;
-mod links;
-mod plan;
-mod world;
-
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use plan::{LAST_BLOCKS, SECOND};
-use world::{Report, World};
+use super::sim::{END, LAST_BLOCKS, Report, SECOND, World};
 
 /// Environment variable and default for the number of seeds, and for the first seed.
 const SEEDS: (&str, u64) = ("QUARRY_SIM_SEEDS", 16);
@@ -44,7 +36,7 @@ fn setting((name, default): (&str, u64)) -> u64 {
 /// Runs one simulation and checks convergence. The other invariants are checked during the run.
 fn run(seed: u64, hosts: Option<usize>) -> World {
     let mut world = World::new(seed, hosts);
-    world.run();
+    world.run(END);
     let tips = world.tips();
     let heights: Vec<_> = tips
         .iter()

@@ -7,14 +7,15 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use itertools::Itertools;
 use quarry_core::consensus::{BLOCK_VERSION, ChainSpec, HeaderChain};
 use quarry_core::primitives::{BlockHash, BlockHeader, MerkleRoot, Work};
-use quarry_node::network::sync::{
+
+use crate::network::limits::MISSING_WINDOW;
+use crate::network::sync::{
     BlockValidationResult, CandidateTips, ChainSnapshot, HeadersValidationResult, PeerStatus,
 };
 
-/// Size of the block download window, as in Quarry.
-pub const MISSING_WINDOW: usize = 2_048;
 /// Maximum headers per response.
 const MAX_HEADERS: usize = 2_000;
 /// Blocks up to this size in bytes are gossiped in full.
@@ -34,11 +35,12 @@ pub struct BlockStore {
     pub spec: Arc<ChainSpec>,
     pub genesis: BlockHash,
     blocks: HashMap<BlockHash, MinedBlock>,
+    /// Blocks that fail validation once they are downloaded.
+    pub invalid_bodies: HashSet<BlockHash>,
 }
 
 impl BlockStore {
-    pub fn new() -> Self {
-        let spec = Arc::new(ChainSpec::regtest());
+    pub fn new(spec: ChainSpec) -> Self {
         let chain = HeaderChain::from_genesis(&spec);
         let genesis = chain.hash();
         let genesis_block = MinedBlock {
@@ -47,7 +49,8 @@ impl BlockStore {
             bytes: 300,
         };
         Self {
-            spec,
+            spec: Arc::new(spec),
+            invalid_bodies: HashSet::new(),
             genesis,
             blocks: HashMap::from([(genesis, genesis_block)]),
         }
@@ -85,7 +88,7 @@ impl BlockStore {
     /// Mines a child of `parent` with timestamp `time`, or the earliest valid timestamp if that is
     /// later.
     pub fn mine(&mut self, parent: &BlockHash, time: u64, salt: u64, bytes: u64) -> BlockHash {
-        let mut chain = self.get(parent).chain.clone();
+        let chain = &self.get(parent).chain;
         let earliest = chain.tip_context().median_time_past + 1;
         let mut root = [0; 32];
         root[..8].copy_from_slice(&salt.to_le_bytes());
@@ -101,6 +104,12 @@ impl BlockStore {
         while !target.is_met_by(&header.hash()) {
             header.nonce += 1;
         }
+        self.insert(header, bytes)
+    }
+
+    /// Adds a block whose parent is in the store.
+    pub fn insert(&mut self, header: BlockHeader, bytes: u64) -> BlockHash {
+        let mut chain = self.get(&header.prev_block).chain.clone();
         let hash = header.hash();
         chain.extend(&self.spec, &header, &hash, u64::MAX).unwrap();
         let block = MinedBlock {
@@ -122,6 +131,8 @@ pub struct Chain {
     linked: HashSet<BlockHash>,
     /// Stored bodies whose parent is not yet linked, keyed by parent.
     unlinked: HashMap<BlockHash, Vec<BlockHash>>,
+    /// Blocks that are marked invalid, with their descendants.
+    pub invalid: HashSet<BlockHash>,
     best: BlockHash,
     active: Vec<BlockHash>,
 }
@@ -134,6 +145,7 @@ impl Chain {
             bodies: only.clone(),
             linked: only,
             unlinked: HashMap::new(),
+            invalid: HashSet::new(),
             best: genesis,
             active: vec![genesis],
         }
@@ -191,6 +203,10 @@ impl Chain {
             Err(HeadersValidationResult::Future) => return BlockValidationResult::Future,
             Err(_) => return BlockValidationResult::UnknownParent,
         }
+        if block_store.invalid_bodies.contains(hash) || self.invalid.contains(hash) {
+            self.invalidate(block_store, *hash);
+            return BlockValidationResult::Invalid;
+        }
         self.bodies.insert(*hash);
         let parent = block_store.get(hash).header.prev_block;
         if !self.linked.contains(&parent) {
@@ -208,17 +224,51 @@ impl Chain {
         BlockValidationResult::Accepted
     }
 
-    fn activate(&mut self, block_store: &BlockStore, tip: BlockHash) {
-        let mut path = vec![tip];
-        loop {
-            let parent = block_store.get(&path[path.len() - 1]).header.prev_block;
-            let height = block_store.height(&parent) as usize;
-            if self.active.get(height) == Some(&parent) {
-                self.active.truncate(height + 1);
-                break;
-            }
-            path.push(parent);
+    /// Stores a chain of small blocks.
+    pub fn extend(&mut self, block_store: &mut BlockStore, headers: &[BlockHeader]) {
+        for header in headers {
+            let hash = block_store.insert(*header, 300);
+            self.headers.insert(hash);
+            self.bodies.insert(hash);
+            self.linked.insert(hash);
         }
+        self.choose_tips(block_store);
+    }
+
+    pub fn invalidate(&mut self, block_store: &BlockStore, hash: BlockHash) {
+        self.invalid.insert(hash);
+        for hash in self
+            .headers
+            .iter()
+            .sorted_by_key(|it| block_store.height(it))
+        {
+            if self
+                .invalid
+                .contains(&block_store.get(hash).header.prev_block)
+            {
+                self.invalid.insert(*hash);
+            }
+        }
+        self.choose_tips(block_store);
+    }
+
+    /// Finds the best header and the active chain anew.
+    pub fn choose_tips(&mut self, block_store: &BlockStore) {
+        let [best, tip] = [&self.headers, &self.linked].map(|blocks| {
+            let valid = blocks.difference(&self.invalid);
+            *valid.max_by_key(|it| (block_store.work(it), *it)).unwrap()
+        });
+        self.best = best;
+        self.activate(block_store, tip);
+    }
+
+    fn activate(&mut self, block_store: &BlockStore, mut at: BlockHash) {
+        let mut path = Vec::new();
+        while !self.is_active(block_store, &at) {
+            path.push(at);
+            at = block_store.get(&at).header.prev_block;
+        }
+        self.active.truncate(block_store.height(&at) as usize + 1);
         self.active.extend(path.iter().rev());
     }
 
@@ -243,6 +293,7 @@ impl Chain {
             .had
             .iter()
             .filter(|last| self.has_header(last) && block_store.work(last) > tip_work)
+            .filter(|last| !self.invalid.contains(last))
             .filter(|last| {
                 !candidate_tips
                     .is_unavailable(|| self.missing(block_store, last).first().map(|at| at.1))
