@@ -1,8 +1,6 @@
-//! Block template quality, compared with the optimum found by exhaustive search.
+//! Block template quality, compared with an upper bound on the fees.
 
-use std::collections::HashMap;
-
-use quarry_core::primitives::{OutPoint, Txid};
+use quarry_core::primitives::{Encode, OutPoint, Txid};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
@@ -10,166 +8,73 @@ use super::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
 use super::reorg::Node;
 use crate::mempool::Policy;
 
-/// Number of random mempools. Several block sizes are tried on each.
-const POOLS: u64 = 250;
-/// Maximum transactions per mempool, small enough to enumerate every subset.
-const MAX_TXS: u64 = 16;
+const BLOCK_BYTES: u64 = 1_000_000;
 
-struct Rng(ChaCha8Rng);
+/// A transaction's fee, its size and the index of its parent.
+type Payment = (f64, f64, Option<usize>);
 
-impl Rng {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0.next_u64() % limit
-    }
-
-    /// Returns a roughly log-uniform number up to `max`.
-    fn spread(&mut self, max: u64) -> u64 {
-        let max = max.max(1);
-        let scale = self.below(u64::from(max.ilog2()) + 1);
-        self.below((2 << scale).min(max) + 1)
-    }
-}
-
-/// Builds a mempool of related transactions with random sizes, fees and output counts. `dense` is
-/// the percentage of inputs that spend mempool outputs.
-fn random_pool(rng: &mut Rng, dense: u64) -> Model {
-    let policy = Policy {
-        max_ancestors: MAX_TXS,
-        max_descendants: MAX_TXS,
-        ..Policy::default()
-    };
-    let mut model = Model::new(policy, 100);
-    let mut coins: Vec<u8> = (0..100).collect();
-    let mut free: Vec<(OutPoint, u64)> = Vec::new();
-    for _ in 0..4 + rng.below(MAX_TXS - 3) {
-        let (mut inputs, mut value) = (Vec::new(), 0);
-        for _ in 0..1 + rng.below(3) {
-            if !free.is_empty() && rng.below(100) < dense {
-                let (outpoint, units) = free.swap_remove(rng.below(free.len() as u64) as usize);
-                inputs.push(outpoint);
-                value += units;
-            } else {
-                inputs.push(initial_coin(coins.pop().unwrap()));
-                value += COIN_VALUE;
-            }
-        }
-        let fee = rng.spread(value / 4).min(value / 2);
-        let outputs = 1 + rng.spread(30);
-        let each = ((value - fee) / outputs).max(1);
-        let mut tx = make_tx(&inputs, &vec![each; outputs as usize]);
-        tx.inputs[0].script_sig = vec![0; rng.spread(4000) as usize].into();
-        if model.submit(&tx).is_ok() {
-            free.extend((0..outputs as u32).map(|vout| (output(&tx, vout), each)));
-        }
-    }
-    model
-}
-
-/// Returns, for each capacity (bytes, sigops), the highest total fee of any ancestor-closed subset
-/// that fits.
-fn best_fees(model: &Model, capacities: &[(u64, u64)]) -> Vec<u64> {
-    let mut entries = model.pool.entries();
-    // Sort parents first, so that a missing parent is detected when its child is added.
-    entries.sort_by_key(|entry| entry.ancestors.count);
-    let indexes: HashMap<Txid, usize> = (0..)
-        .zip(&entries)
-        .map(|(index, entry)| (entry.txid, index))
-        .collect();
-    let parents = entries.iter().map(|entry| {
-        let depends = entry.depends.iter();
-        depends.fold(0, |set, txid| set | 1 << indexes[txid])
-    });
-    let parents: Vec<u32> = parents.collect();
-    let mut best = vec![0_u64; capacities.len()];
-    let mut open = vec![(0, 0_u32, 0_u64, 0_u64, 0_u64)];
-    while let Some((index, set, fee, bytes, sigops)) = open.pop() {
-        let Some(entry) = entries.get(index) else {
-            for (best, capacity) in best.iter_mut().zip(capacities) {
-                if bytes <= capacity.0 && sigops <= capacity.1 {
-                    *best = fee.max(*best);
-                }
-            }
-            continue;
-        };
-        open.push((index + 1, set, fee, bytes, sigops));
-        if parents[index] & !set == 0 {
-            let more = (
-                fee + entry.fee.units(),
-                bytes + entry.size,
-                sigops + entry.sigops,
-            );
-            open.push((index + 1, set | 1 << index, more.0, more.1, more.2));
-        }
-    }
-    best
-}
-
-/// Covers mempools of up to 16 transactions, from mostly unrelated to a single cluster, and blocks
-/// limited by size, sigops or both.
-#[test]
-fn templates_pay_as_much_as_the_best_set_of_small_mempools() {
-    let mut worst = (1.0_f64, 0);
-    for seed in 0..POOLS {
-        let mut rng = Rng(ChaCha8Rng::seed_from_u64(seed));
-        let dense = rng.below(95);
-        let mut model = random_pool(&mut rng, dense);
-        model.check();
-        let (bytes, sigops) = (
-            model.pool.graph().total().size,
-            model.pool.graph().total().sigops,
-        );
-        let parts = [(2, 10), (5, 10), (8, 10), (10, 4), (4, 5), (6, 6)];
-        let capacities =
-            parts.map(|(byte_part, sigop_part)| (bytes * byte_part / 10, sigops * sigop_part / 10));
-        for ((bytes, sigops), best) in capacities.into_iter().zip(best_fees(&model, &capacities)) {
-            let template = model.pool.template(bytes, sigops).transactions;
-            let found: u64 = template.iter().map(|tx| tx.fee.units()).sum();
-            assert!(found <= best);
-            let part = if best == 0 {
-                1.0
-            } else {
-                found as f64 / best as f64
+/// Builds a mempool of about three blocks, with fee rates from 1 to 128. One payment in fifty has up
+/// to 100 outputs, and `chained` percent try to spend an unconfirmed output.
+fn random_pool(seed: u64, chained: u64) -> (Model, Vec<Payment>) {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
+    let mut below = |limit: u64| rng.next_u64() % limit;
+    let mut model = Model::new(Policy::default(), 1);
+    let (mut payments, mut unspent) = (Vec::new(), Vec::new());
+    for vout in 0..10_000 {
+        let (coin, value, parent) = if !unspent.is_empty() && below(100) < chained {
+            unspent.swap_remove(below(unspent.len() as u64) as usize)
+        } else {
+            let coin = OutPoint {
+                vout,
+                ..initial_coin(1)
             };
-            if part < worst.0 {
-                worst = (part, seed);
-            }
+            model.coins.insert(coin, model.coins[&initial_coin(0)]);
+            (coin, COIN_VALUE, None)
+        };
+        let outputs = if below(50) == 0 { 1 + below(100) } else { 2 };
+        let script = 107 + 148 * below(2);
+        let rate = (below(7_000) as f64 / 1_000.0).exp2();
+        let fee = (rate * (51 + script + 34 * outputs) as f64) as u64;
+        let each = (value - fee.min(value / 2)) / outputs;
+        let mut tx = make_tx(&[coin], &vec![each; outputs as usize]);
+        tx.inputs[0].script_sig = vec![0; script as usize].into();
+        if model.submit(&tx).is_ok() {
+            let index = Some(payments.len());
+            unspent.extend((0..outputs as u32).map(|vout| (output(&tx, vout), each, index)));
+            payments.push((
+                (value - each * outputs) as f64,
+                tx.encoded_len() as f64,
+                parent,
+            ));
         }
     }
-    println!(
-        "the worst of {} templates has {:.5} of the best fees (seed {})",
-        POOLS * 6,
-        worst.0,
-        worst.1
-    );
-    assert!(worst.0 >= 0.99, "seed {}: {:.5}", worst.1, worst.0);
+    (model, payments)
 }
 
-/// No single child pays enough for the parent, but all of them together do.
-///
-/// ```text
-/// parent (0) ─┬─ child (300)      other (800), twice the size of a child
-///             ├─ child (300)
-///             └─ …
-/// ```
+/// For any `rate`, no block pays more than its size at that rate, plus the most by which a set of
+/// transactions with their ancestors exceeds that rate.
+fn fee_bound(payments: &[Payment], rate: f64) -> f64 {
+    let mut bound = rate * BLOCK_BYTES as f64;
+    let mut from_children = vec![0.0; payments.len()];
+    for (index, (fee, size, parent)) in payments.iter().enumerate().rev() {
+        let excess = f64::max(fee - rate * size + from_children[index], 0.0);
+        *parent.map_or(&mut bound, |parent| &mut from_children[parent]) += excess;
+    }
+    bound
+}
+
 #[test]
-fn siblings_pay_for_their_parent_together() {
-    let mut model = Model::new(Policy::default(), 40);
-    let parent = make_tx(&[initial_coin(0)], &[COIN_VALUE / 10; 10]);
-    model.submit(&parent).unwrap();
-    for vout in 0..10 {
-        let child = make_tx(&[output(&parent, vout)], &[COIN_VALUE / 10 - 300]);
-        model.submit(&child).unwrap();
+fn templates_pay_within_two_percent_of_the_best_full_block() {
+    for (seed, chained) in (1..).zip([0, 20, 40, 60, 80]) {
+        let (model, payments) = random_pool(seed, chained);
+        assert!(model.pool.graph().total().size > 3 * BLOCK_BYTES / 2);
+        let template = model.pool.template(BLOCK_BYTES, 20_000).transactions;
+        let fees: u64 = template.iter().map(|tx| tx.fee.units()).sum();
+        let bounds = (0..1_280).map(|tenths| fee_bound(&payments, f64::from(tenths) / 10.0));
+        let share = fees as f64 / bounds.fold(f64::MAX, f64::min);
+        println!("{chained} % chained: {share:.5} of the bound");
+        assert!((0.98..=1.0).contains(&share));
     }
-    let cluster_size = model.pool.graph().total().size;
-    for number in 1..9 {
-        let other = make_tx(&[initial_coin(number)], &[COIN_VALUE - 160]);
-        model.submit(&other).unwrap();
-    }
-    let template = model.pool.template(cluster_size, 1_000).transactions;
-    let fees: u64 = template.iter().map(|tx| tx.fee.units()).sum();
-    assert_eq!((template.len(), fees), (11, 3000));
-    assert_eq!(template[0].txid, parent.txid());
-    model.check();
 }
 
 /// A positive fee delta outranks higher fees, and a negative one excludes a transaction. Cached

@@ -1,40 +1,88 @@
-//! Preselection of the transactions to consider for a block. It repeatedly takes the package (a
-//! transaction and its unselected ancestors) with the highest fee rate, as Bitcoin Core's
-//! `addPackageTxs` does.
+//! Transaction selection for block templates.
+//!
+//! It repeatedly takes the package (a transaction and its unselected ancestors) with the highest fee
+//! rate that still fits, as Bitcoin Core's `addPackageTxs` does.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
-use quarry_core::primitives::Txid;
+use quarry_core::primitives::{Amount, BlockHash, Transaction, Txid};
 
-use crate::mempool::entry::{Entry, Package, mining_rate};
-use crate::mempool::graph::TxGraph;
-use crate::mempool::rate::Rank;
+use super::entry::{Entry, Package, mining_rate};
+use super::graph::TxGraph;
+use super::rate::Rank;
 
-/// Minimum number of transactions in the window, so that a small mempool is considered in full.
-const MIN_TRANSACTIONS: usize = 1_000;
+/// Consecutive packages that do not fit, after which a block that is 99 % full counts as full.
+/// Without this limit, every template would scan the whole mempool.
+const MAX_FAILURES: usize = 1_000;
 
-/// State of the preselection.
+/// A transaction selected for a block template.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TemplateTx {
+    /// The transaction.
+    pub tx: Arc<Transaction>,
+    /// The txid.
+    pub txid: Txid,
+    /// The base fee.
+    pub fee: Amount,
+    /// Number of signature operations.
+    pub sigops: u64,
+    /// Serialized size in bytes.
+    pub size: u64,
+}
+
+/// Transactions that are valid, in this order, in a block built on `tip`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TemplateTransactions {
+    /// Hash of the block to build on.
+    pub tip: BlockHash,
+    /// The transactions, excluding the coinbase.
+    pub transactions: Vec<TemplateTx>,
+}
+
+/// Implements [`Pool::template`](super::Pool::template).
+pub(super) fn template(
+    graph: &TxGraph,
+    tip: BlockHash,
+    max_bytes: u64,
+    max_sigops: u64,
+) -> TemplateTransactions {
+    let chosen = select(graph, max_bytes, max_sigops);
+    let transactions = chosen.into_iter().map(|entry| TemplateTx {
+        tx: Arc::clone(&entry.tx),
+        txid: entry.txid,
+        fee: entry.fee,
+        sigops: entry.own.sigops,
+        size: entry.own.size,
+    });
+    TemplateTransactions {
+        tip,
+        transactions: transactions.collect(),
+    }
+}
+
+/// State of the selection.
 #[derive(Default)]
 struct Selection<'a> {
     chosen: Vec<&'a Entry>,
     /// Selected transactions that have in-mempool relatives. Others cannot be encountered twice.
     taken: HashSet<Txid>,
-    /// Transactions whose package can never fit.
+    /// Transactions whose package does not fit.
     too_large: HashSet<Txid>,
     /// Updated ancestor totals of transactions that have a selected ancestor (Core's
     /// `mapModifiedTx`). `order` ranks them.
     needed: HashMap<Txid, Package>,
     order: BTreeSet<Rank>,
     size: u64,
+    sigops: u64,
 }
 
-/// Selects the best packages until they reach both `bytes` and [`MIN_TRANSACTIONS`], or the
-/// mempool is exhausted. Packages larger than `max_package` bytes or with a negative modified
-/// fee are excluded.
-pub(super) fn window(graph: &TxGraph, bytes: u64, max_package: u64) -> Vec<&Entry> {
+/// Selects the best packages that fit, except those with a negative modified fee.
+fn select(graph: &TxGraph, max_bytes: u64, max_sigops: u64) -> Vec<&Entry> {
+    let mut failures = 0;
     let mut selection = Selection::default();
     let mut untouched = graph.by_ancestor_score().iter().rev().peekable();
-    while selection.size < bytes || selection.chosen.len() < MIN_TRANSACTIONS {
+    while failures < MAX_FAILURES {
         while untouched
             .next_if(|rank| selection.should_skip(&rank.txid))
             .is_some()
@@ -58,10 +106,13 @@ pub(super) fn window(graph: &TxGraph, bytes: u64, max_package: u64) -> Vec<&Entr
         selection.order.remove(&best);
         let needed = selection.needed.get(&best.txid);
         let package = needed.copied().unwrap_or(entry.ancestors);
-        if package.size > max_package {
+        let (bytes, sigops) = (max_bytes - selection.size, max_sigops - selection.sigops);
+        if package.size > bytes || package.sigops > sigops {
             selection.too_large.insert(best.txid);
+            failures += usize::from(bytes <= max_bytes / 100 || sigops <= max_sigops / 100);
             continue;
         }
+        failures = 0;
         selection.take(graph, entry, &package);
     }
     selection.chosen
@@ -77,6 +128,7 @@ impl<'a> Selection<'a> {
     /// Selects a package, parents first, and updates the scores of its descendants.
     fn take(&mut self, graph: &'a TxGraph, entry: &'a Entry, package: &Package) {
         self.size += package.size;
+        self.sigops += package.sigops;
         if entry.parents.is_empty() && entry.children.is_empty() {
             self.chosen.push(entry);
             return;
