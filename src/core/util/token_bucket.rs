@@ -35,7 +35,8 @@ impl TokenBucket {
 
     /// Refills the bucket up to `now` and returns the available tokens.
     pub fn available(&mut self, now: Duration) -> u64 {
-        let elapsed = now.saturating_sub(self.updated);
+        // Both times are rounded, or frequent calls would each lose a fraction of a millisecond.
+        let elapsed = Duration::from_millis(millis(now).saturating_sub(millis(self.updated)));
         let refill = scaled(self.capacity, elapsed);
         let full = scaled(self.capacity, self.period);
         self.scaled = self.scaled.saturating_add(refill).min(full);
@@ -51,6 +52,15 @@ impl TokenBucket {
         }
         self.charge(tokens);
         true
+    }
+
+    /// Takes one token, and returns how long it takes to pay off the resulting debt.
+    #[doc(hidden)]
+    pub fn reserve(&mut self, now: Duration) -> Duration {
+        self.available(now);
+        self.charge(1);
+        let debt = self.scaled.min(0).unsigned_abs();
+        Duration::from_millis(debt.div_ceil(self.capacity.max(1)))
     }
 
     /// Deducts `tokens` unconditionally. Any shortfall becomes debt that refills must pay off
@@ -105,6 +115,14 @@ mod tests {
             }
         }
         assert!((5_000..=7_000).contains(&spent), "{spent} of 6,000");
+    }
+
+    #[test]
+    fn burst_is_allowed_and_flood_is_delayed() {
+        let mut bucket = TokenBucket::new(1_000, Duration::from_secs(20));
+        assert!((0..1_000).all(|_| bucket.reserve(Duration::ZERO).is_zero()));
+        let end = (0..500).fold(Duration::ZERO, |now, _| now + bucket.reserve(now));
+        assert_eq!(end, Duration::from_secs(10));
     }
 
     #[test]

@@ -6,7 +6,7 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `template`, `coinbase` | a block without proof of work, with a cheaply variable extra nonce |
-//! | `pending_template` | template construction after a tip change |
+//! | `template_updater` | template construction after a tip change |
 //! | `generate` | blocks on demand |
 //! | `regtest` | automatic blocks, the faucet and reorgs on demand |
 //! | `sha256d` | nonce scanning, with kernels for several instruction sets |
@@ -17,11 +17,11 @@ mod coinbase;
 mod compat;
 mod cpu;
 mod generate;
-mod pending_template;
 mod regtest;
 mod sha256d;
 mod stratum;
 mod template;
+mod template_updater;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]

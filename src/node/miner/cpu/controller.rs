@@ -27,10 +27,8 @@ use super::shared_work::SharedWork;
 use super::workers::{self, Report};
 use crate::chain::{BlockAccepted, ChainHandle, Clock, PreparedBlock};
 use crate::mempool::MempoolHandle;
-use crate::miner::pending_template::{
-    ErrorLog, PendingTemplate, empty_template, is_redundant, is_slow_block,
-};
-use crate::miner::template::{Template, TemplateError};
+use crate::miner::template::Template;
+use crate::miner::template_updater::{Miners, TemplateUpdater};
 
 /// Interval at which the mempool and the clock are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -119,20 +117,18 @@ pub fn spawn(
         regtest: Arc::default(),
     };
     let regtest = handle.regtest(&chain, &mempool);
+    let threads = MiningThreads {
+        shared: Arc::clone(&shared),
+        payout: config.payout,
+    };
     let controller = Controller {
         tip_changes: chain.events().tip_changes(),
-        mempool_changed: mempool.changed(),
-        mempool,
+        templates: TemplateUpdater::new(threads, chain.reader().clone(), mempool, clock),
         chain,
-        clock,
         payout: config.payout,
         shared,
         wake,
-        current: None,
-        pending: None,
-        rejected_tip: None,
         last_mined_parent: None,
-        error_log: ErrorLog::default(),
         rate: HashRateAverage::default(),
         last_sample: (Instant::now(), 0),
         pace: None,
@@ -163,24 +159,51 @@ pub fn spawn(
     Ok((handle, MinerTask { thread, ended }))
 }
 
+struct MiningThreads {
+    shared: Arc<SharedWork>,
+    payout: Option<PubkeyHash>,
+}
+
+impl Miners for MiningThreads {
+    const NAME: &'static str = "the CPU miner";
+    const FEE_INTERVAL: Duration = Duration::ZERO;
+
+    fn payout(&self) -> Option<PubkeyHash> {
+        self.payout.filter(|_| self.shared.wants_work())
+    }
+
+    fn hash_rate(&self) -> f64 {
+        let measured = f64::from_bits(self.shared.rate.load(Ordering::Relaxed));
+        self.shared.pace().map_or(measured, HashRate::get)
+    }
+
+    fn wants_new_time(_age: Duration, has_time_changed: bool) -> bool {
+        has_time_changed
+    }
+
+    fn publish(&self, template: Arc<Template>, _is_urgent: bool) {
+        self.shared.publish(template);
+    }
+
+    fn withdraw(&self) {
+        self.shared.clear();
+    }
+
+    /// The paced thread makes up for the wait.
+    fn can_wait(&self) -> bool {
+        self.shared.pace().is_some()
+    }
+}
+
 struct Controller {
     chain: ChainHandle,
-    mempool: MempoolHandle,
-    mempool_changed: watch::Receiver<u64>,
-    clock: Clock,
+    templates: TemplateUpdater<MiningThreads>,
     payout: Option<PubkeyHash>,
     shared: Arc<SharedWork>,
     wake: Arc<Notify>,
     tip_changes: watch::Receiver<()>,
-    current: Option<Arc<Template>>,
-    /// The next template, while the mempool selects its transactions.
-    pending: Option<PendingTemplate>,
-    /// Tip on which a mined block with mempool transactions was rejected. That indicates a bug;
-    /// mining continues on this tip with empty blocks.
-    rejected_tip: Option<BlockHash>,
     /// Parent of this miner's most recent block that became the tip.
     last_mined_parent: Option<BlockHash>,
-    error_log: ErrorLog,
     rate: HashRateAverage,
     /// Time and total hash count of the last hash rate sample.
     last_sample: (Instant, u64),
@@ -206,11 +229,11 @@ impl Controller {
                     // All mining threads have exited.
                     None => reporting = false,
                 },
-                _ = self.tip_changes.changed() => self.sync_to_tip(),
-                template = PendingTemplate::finish(&mut self.pending) => self.on_template(template),
+                _ = self.tip_changes.changed() => self.templates.follow_tip(),
+                () = self.templates.complete_selection() => {}
                 _ = ticks.tick(), if !self.is_idle() => {
                     self.sample_hash_rate();
-                    self.refresh();
+                    self.templates.refresh();
                     if self.finds_blocks_rarely() {
                         ticks.reset_after(SLOW_POLL_INTERVAL);
                     }
@@ -220,7 +243,7 @@ impl Controller {
                         return Ok(());
                     }
                     self.sample_hash_rate();
-                    self.request_template();
+                    self.templates.request();
                     if self.rate.is_empty() {
                         // The first sample is not smoothed, so it must span a whole interval.
                         ticks.reset();
@@ -244,100 +267,6 @@ impl Controller {
         f64::from_bits(self.shared.rate.load(Ordering::Relaxed))
     }
 
-    /// Starts a template for the tip, unless one is already published or pending.
-    fn sync_to_tip(&mut self) {
-        let tip = self.chain.reader().tip().hash;
-        let pending = self.pending.as_ref();
-        if !self.has_work_for(&tip) && !pending.is_some_and(|pending| pending.is_for(&tip)) {
-            self.request_template();
-        }
-    }
-
-    fn has_work_for(&self, tip: &BlockHash) -> bool {
-        let current = self.current.as_ref();
-        current.is_some_and(|template| template.parent() == *tip)
-    }
-
-    /// Requests a new template from the mempool. If blocks are slow and the tip has no template
-    /// yet, publishes an empty one in the meantime.
-    fn request_template(&mut self) {
-        let Some(payout) = self.payout.filter(|_| self.shared.wants_work()) else {
-            if self.current.is_some() {
-                self.withdraw_work();
-            }
-            self.pending = None;
-            return;
-        };
-        self.mempool_changed.mark_unchanged();
-        let reader = self.chain.reader();
-        let (tip, now) = (reader.tip().hash, (self.clock)());
-        self.pending = (self.rejected_tip != Some(tip))
-            .then(|| PendingTemplate::request(reader, &self.mempool, payout, now));
-        if self.pending.is_some() && self.has_work_for(&tip) {
-            return;
-        }
-        match empty_template(reader, payout, now) {
-            Ok(empty) => {
-                let pace = self.shared.pace();
-                let rate = pace.map_or_else(|| self.measured_rate(), HashRate::get);
-                if self.pending.is_none() || is_slow_block(&empty, rate) {
-                    self.publish(empty);
-                } else if pace.is_some() {
-                    // The paced thread makes up for the wait, so it need not mine on the old tip.
-                    self.current = None;
-                    self.shared.clear();
-                }
-            }
-            Err(error) => self.fail(&error),
-        }
-    }
-
-    /// Handles the result of the mempool's transaction selection.
-    fn on_template(&mut self, template: Result<Template, TemplateError>) {
-        match template {
-            Ok(full) if full.parent() != self.chain.reader().tip().hash => self.sync_to_tip(),
-            Ok(full) if is_redundant(&full, self.current.as_deref()) => {}
-            Ok(full) => self.publish(full),
-            Err(error) => self.fail(&error),
-        }
-    }
-
-    /// Refreshes the template if the mempool or the time has changed.
-    fn refresh(&mut self) {
-        self.sync_to_tip();
-        let tip = self.chain.reader().tip().hash;
-        let Some(current) = self.current.as_ref().filter(|_| self.has_work_for(&tip)) else {
-            return;
-        };
-        let now = (self.clock)();
-        if current.needs_time_update(self.chain.reader().spec(), now) {
-            match current.at_time(self.chain.reader().spec(), now) {
-                Ok(template) => self.publish(template),
-                Err(error) => return self.fail(&error),
-            }
-        }
-        if self.pending.is_none() && self.mempool_changed.has_changed().unwrap_or(false) {
-            self.request_template();
-        }
-    }
-
-    fn publish(&mut self, template: Template) {
-        let template = Arc::new(template);
-        self.current = Some(Arc::clone(&template));
-        self.shared.publish(template);
-    }
-
-    /// Logs a template error and withdraws the outdated work. The next tick retries.
-    fn fail(&mut self, error: &TemplateError) {
-        self.error_log.log_once(error, "the CPU miner");
-        self.withdraw_work();
-    }
-
-    fn withdraw_work(&mut self) {
-        (self.current, self.pending) = (None, None);
-        self.shared.clear();
-    }
-
     /// Submits a solved block to the chain.
     ///
     /// A stale block is submitted too, so that the fork is visible. The exception is a sibling of
@@ -358,20 +287,19 @@ impl Controller {
                 self.last_mined_parent = Some(parent);
                 self.shared.blocks_found.fetch_add(1, Ordering::Relaxed);
                 log::info!(height, %hash, reward = %template.reward(), "mined a block");
-                self.request_template();
+                self.templates.request();
             }
             Ok(BlockAccepted::SideBranch { .. }) => self.on_stale(template),
-            Ok(BlockAccepted::AlreadyKnown) => self.request_template(),
+            Ok(BlockAccepted::AlreadyKnown) => self.templates.request(),
             Err(_) if parent != self.chain.reader().tip().hash => self.on_stale(template),
             Err(error) if error.blames_block() => {
                 log::error!(%error, %hash, "mined block was rejected as invalid; mining empty blocks until the tip changes");
-                self.rejected_tip = Some(parent);
-                self.withdraw_work();
+                self.templates.on_rejected(parent);
             }
             Err(error) => {
                 // The chain writer thread reports its own failure to the node.
                 log::debug!(%error, "cannot submit mined block");
-                self.withdraw_work();
+                self.templates.withdraw();
             }
         }
     }
@@ -380,7 +308,7 @@ impl Controller {
     fn on_stale(&mut self, template: &Template) {
         self.shared.stale_blocks.fetch_add(1, Ordering::Relaxed);
         log::info!(height = template.height(), "mined a stale block");
-        self.sync_to_tip();
+        self.templates.follow_tip();
     }
 
     /// Adds the hashes computed since the last sample to the moving average.
@@ -395,7 +323,7 @@ impl Controller {
                 return;
             }
         }
-        let is_mining = self.current.is_some() || self.pending.is_some() || hashes > before;
+        let is_mining = self.templates.has_work() || hashes > before;
         let rate = if is_mining && self.shared.wants_work() {
             self.rate
                 .add(hashes.saturating_sub(before), now.duration_since(since))

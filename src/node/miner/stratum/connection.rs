@@ -3,19 +3,18 @@
 use std::io;
 use std::sync::Arc;
 
-use quarry_core::util::log;
+use quarry_core::util::{TokenBucket, log};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
 use super::jobs::Work;
-use super::limits::{MAX_LINE, TICK, WRITE_TIMEOUT};
+use super::limits::{LINE_BURST, LINES_PER_SECOND, MAX_LINE, TICK, WRITE_TIMEOUT};
 use super::server::ServerContext;
 use super::session::{Session, SessionOutput};
 use super::slot::Slot;
 use super::stats::Stats;
-use super::throttle::Throttle;
 
 /// Reads newline-terminated lines of bounded length from a stream.
 pub(super) struct Lines<R> {
@@ -104,7 +103,10 @@ async fn event_loop(
 ) -> &'static str {
     let (reader, mut writer) = stream.into_split();
     let mut lines = Lines::new(reader);
-    let mut throttle = Throttle::new(context.now().uptime);
+    let mut throttle = TokenBucket::new(
+        LINE_BURST,
+        Duration::from_secs(LINE_BURST / LINES_PER_SECOND),
+    );
     let mut next_line = Instant::now();
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -126,7 +128,7 @@ async fn event_loop(
                     let now = context.now();
                     let output = session.on_line(&line, now);
                     if !output.is_exempt_from_throttle() {
-                        next_line = Instant::now() + throttle.take(now.uptime);
+                        next_line = Instant::now() + throttle.reserve(now.uptime);
                     }
                     output
                 }

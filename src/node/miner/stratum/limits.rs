@@ -18,9 +18,9 @@ pub(super) const MAX_LINE: usize = 4096;
 /// Sustained number of lines per second read from a connection. Lines with an accepted share of
 /// non-trivial difficulty are exempt. Excess lines are delayed rather than rejected, which applies
 /// backpressure to the sender.
-pub(super) const LINES_PER_SECOND: f64 = 50.0;
+pub(super) const LINES_PER_SECOND: u64 = 50;
 /// Burst size for [`LINES_PER_SECOND`].
-pub(super) const LINE_BURST: f64 = 1000.0;
+pub(super) const LINE_BURST: u64 = 1000;
 /// Consecutive rejected requests (malformed lines and invalid shares, but not stale shares) after
 /// which a connection is closed. Such a miner wastes server CPU and bandwidth, and may recover by
 /// reconnecting.

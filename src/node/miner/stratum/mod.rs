@@ -14,7 +14,6 @@
 //! | `payout` | mapping from worker name to payout address |
 //! | `jobs` | a connection's jobs, and share validation |
 //! | `session` | a connection's protocol state machine |
-//! | `throttle` | input rate limit |
 //! | `stats` | per-worker statistics |
 //! | `job_source` | the template shared by all connections |
 //! | `connection` | socket I/O for one connection |
@@ -40,7 +39,6 @@ mod slot;
 mod stats;
 #[cfg(test)]
 mod tests;
-mod throttle;
 mod vardiff;
 
 pub use fuzzing::{SessionHarness, SessionReply};

@@ -100,7 +100,6 @@ pub fn serve(
         mempool,
         clock: Arc::clone(&clock),
         enabled: is_enabled,
-        rejected,
         work: work_sender,
         stats: Arc::clone(&handle.stats),
         started,
@@ -121,7 +120,7 @@ pub fn serve(
     // Run both in one task, so that a panic in either ends the task and the node notices.
     let task = tokio::spawn(async move {
         tokio::join!(
-            source.run(cancel.clone()),
+            source.run(rejected, cancel.clone()),
             accept(listener, limit, context, work, cancel.clone()),
         );
     });

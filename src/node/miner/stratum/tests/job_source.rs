@@ -16,7 +16,7 @@ use crate::miner::testing::{
 };
 
 /// Returns a job source for `node`, the sender that enables it, and the receiver of its work.
-pub(in super::super) fn source_of(
+fn source_of(
     node: &Node,
 ) -> (
     JobSource,
@@ -24,14 +24,12 @@ pub(in super::super) fn source_of(
     watch::Receiver<Option<Arc<Work>>>,
 ) {
     let (enabled, is_enabled) = watch::channel(true);
-    let (_, rejected) = mpsc::channel(1);
     let (sender, work) = watch::channel(None);
     let source = JobSource {
         chain: node.chain.handle().clone(),
         mempool: node.mempool().clone(),
         clock: Arc::clone(&node.clock),
         enabled: is_enabled,
-        rejected,
         work: sender,
         stats: Arc::default(),
         started: Instant::now(),
@@ -52,7 +50,7 @@ impl Running {
         let runtime = Runtime::new().unwrap();
         let (source, enabled, work) = source_of(node);
         let cancel = CancellationToken::new();
-        runtime.spawn(source.run(cancel.clone()));
+        runtime.spawn(source.run(mpsc::channel(1).1, cancel.clone()));
         Self {
             runtime,
             enabled,
@@ -138,7 +136,25 @@ fn stopped_mempool_is_retried_once_per_tick() {
     let reads = || reads.load(Ordering::Relaxed);
     wait_until("the first attempt", || reads() > 0);
     sleep_briefly();
-    // There is one attempt per tick (each second) and per node event (none here).
+    // There is one attempt per tick, which is each second.
     assert!(reads() < 100, "{} attempts", reads());
     drop(running);
+}
+
+#[test]
+fn later_fees_are_not_urgent_and_an_error_withdraws_the_work() {
+    let (node, tx) = unminable_with_tx();
+    let (source, _enabled, work) = source_of(&node);
+    let (runtime, mut templates) = (Runtime::new().unwrap(), source.into_updater());
+    let mut update = || {
+        templates.request();
+        runtime.block_on(templates.complete_selection());
+        let work = work.borrow().clone();
+        work.map(|it| (it.template.transactions().len(), it.urgent))
+    };
+    assert_eq!(update(), Some((0, true)));
+    node.submit_tx(&tx);
+    assert_eq!(update(), Some((1, false)));
+    node.mempool().stop_blocking();
+    assert_eq!(update(), None);
 }

@@ -1,6 +1,6 @@
 //! Session tests, driven by the independent Stratum client in `rig`.
 
-pub(super) mod job_source;
+mod job_source;
 pub(super) mod rig;
 
 use std::sync::Arc;
