@@ -20,7 +20,6 @@ mod serve;
 mod server;
 #[cfg(test)]
 pub(crate) mod testing;
-mod write_timeout;
 
 pub use asset::asset;
 pub use client::get;

@@ -25,11 +25,11 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
+use tokio_io_timeout::TimeoutWriter;
 use tokio_util::sync::CancellationToken;
 
 use super::compress::compress;
 use super::idle::{BusyBody, Connection, IdleList};
-use super::write_timeout::WriteTimeoutStream;
 
 /// Maximum size of the request line and headers, in bytes (Bitcoin Core's `MAX_HEADERS_SIZE`).
 /// Larger requests get status 431.
@@ -172,7 +172,10 @@ async fn connection(
     // Disable Nagle's algorithm. A failure only adds latency to small responses.
     let _ = stream.set_nodelay(true);
     let client = stream.peer_addr().ok();
-    let io = TokioIo::new(WriteTimeoutStream::new(stream, WRITE_TIMEOUT));
+    // Otherwise a client that never reads would hold its connection slot forever.
+    let mut stream = TimeoutWriter::new(stream);
+    stream.set_timeout(Some(WRITE_TIMEOUT));
+    let io = TokioIo::new(Box::pin(stream));
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())

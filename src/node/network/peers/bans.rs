@@ -8,6 +8,7 @@ use std::fmt::{self, Display};
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use ipnet::{IpNet, ipv4_mask_to_prefix};
 use libp2p::PeerId;
 use serde::{Deserialize, Serialize};
 
@@ -19,69 +20,33 @@ pub(super) const MAX_BANS: usize = 1_000;
 /// An IP subnet in CIDR notation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Subnet {
-    /// The network address, with all host bits zero.
-    ip: IpAddr,
-    bits: u32,
+    /// All host bits are zero.
+    net: IpNet,
 }
 
 impl Subnet {
     /// The subnet of a single address. IPv4-mapped IPv6 addresses are converted to IPv4.
     pub fn host(ip: IpAddr) -> Self {
-        let ip = ip.to_canonical();
-        Self {
-            ip,
-            bits: width(ip),
-        }
+        let net = ip.to_canonical().into();
+        Self { net }
     }
 
     /// The smallest range that one host controls: the IPv4 address itself, or its IPv6 /64.
     pub fn of_owner(ip: IpAddr) -> Self {
-        match ip.to_canonical() {
-            ip @ IpAddr::V4(_) => Self::host(ip),
-            ip @ IpAddr::V6(_) => Self {
-                ip: masked(ip, 64),
-                bits: 64,
-            },
-        }
+        let ip = ip.to_canonical();
+        let net = IpNet::new_assert(ip, if ip.is_ipv4() { 32 } else { 64 }).trunc();
+        Self { net }
     }
 
     /// Whether `ip` is in this subnet.
     pub fn contains(&self, ip: IpAddr) -> bool {
-        let ip = ip.to_canonical();
-        ip.is_ipv4() == self.ip.is_ipv4() && masked(ip, self.bits) == self.ip
+        self.net.contains(&ip.to_canonical())
     }
-}
-
-fn width(ip: IpAddr) -> u32 {
-    if ip.is_ipv4() { 32 } else { 128 }
-}
-
-/// Clears all but the first `bits` bits of `ip`.
-fn masked(ip: IpAddr, bits: u32) -> IpAddr {
-    match ip {
-        IpAddr::V4(ip) => {
-            let mask = u32::MAX.checked_shl(32 - bits).unwrap_or(0);
-            IpAddr::V4((ip.to_bits() & mask).into())
-        }
-        IpAddr::V6(ip) => {
-            let mask = u128::MAX.checked_shl(128 - bits).unwrap_or(0);
-            IpAddr::V6((ip.to_bits() & mask).into())
-        }
-    }
-}
-
-/// Converts an IPv4 netmask such as `255.0.0.0` to a prefix length, if it is contiguous.
-fn mask_bits(ip: IpAddr, mask: &str) -> Option<u32> {
-    let (IpAddr::V4(_), Ok(IpAddr::V4(mask))) = (ip, mask.parse()) else {
-        return None;
-    };
-    let bits = mask.to_bits().leading_ones();
-    (mask.to_bits().count_ones() == bits).then_some(bits)
 }
 
 impl Display for Subnet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.ip, self.bits)
+        write!(f, "{}", self.net)
     }
 }
 
@@ -103,17 +68,16 @@ impl FromStr for Subnet {
         let Some(prefix) = prefix else {
             return Ok(Self::host(ip));
         };
-        let bits = prefix.parse().ok().or_else(|| mask_bits(ip, prefix));
-        let bits: u32 = bits.filter(|bits| *bits <= width(ip)).ok_or_else(fail)?;
+        let netmask = prefix.parse().ok().filter(|_| ip.is_ipv4());
+        let bits = netmask.and_then(|mask| ipv4_mask_to_prefix(mask).ok());
+        let bits = bits.or_else(|| prefix.parse().ok()).ok_or_else(fail)?;
         // ::ffff:10.0.0.0/104 is 10.0.0.0/8.
         let (ip, bits) = match (ip.to_canonical(), bits.checked_sub(96)) {
             (v4 @ IpAddr::V4(_), Some(bits)) if ip.is_ipv6() => (v4, bits),
             _ => (ip, bits),
         };
-        Ok(Self {
-            ip: masked(ip, bits),
-            bits,
-        })
+        let net = IpNet::new(ip, bits).map_err(|_| fail())?.trunc();
+        Ok(Self { net })
     }
 }
 
