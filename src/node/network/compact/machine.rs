@@ -196,7 +196,7 @@ impl CompactBlocks {
     }
 
     /// Handles the mempool lookup result. If `matches` is too short, the rest count as missing.
-    /// `is_downloading` is whether sync is already fetching the full block.
+    /// `is_downloading` is whether sync or a trusted peer is already delivering the block.
     pub(crate) fn matched(
         &mut self,
         now: Duration,
@@ -458,6 +458,14 @@ impl CompactBlocks {
                 || !(entry.is_stalled() || self.left_to_sync.contains(&fill.block)),
         };
         self.entries.iter().map(describe).collect()
+    }
+
+    /// The peers whose requests for the block's transactions have not stalled.
+    pub(crate) fn senders_of(&self, block: BlockHash) -> impl Iterator<Item = PeerKey> {
+        let requested = self.entries.iter().filter(move |(fill, entry)| {
+            fill.block == block && entry.request().is_some() && !entry.is_stalled()
+        });
+        requested.map(|(fill, _)| fill.peer)
     }
 
     /// Whether reconstruction of the block is in progress and has not completed.

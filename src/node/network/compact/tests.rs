@@ -299,6 +299,23 @@ fn response_that_is_arriving_is_awaited_and_not_requested_again() {
 }
 
 #[test]
+fn second_announcement_leaves_the_block_to_the_first_sender_until_it_stalls() {
+    let (block, peer) = (block(0, 5), PeerKey(2));
+    let mut compact = CompactBlocks::default();
+    begin(&mut compact, 0, &block, |_| false);
+    compact.announced(ms(1), peer, announce(&block), false);
+    assert!(compact.senders_of(block.hash()).eq([PEER]));
+    let second = ReconstructionId {
+        peer,
+        ..fill(&block)
+    };
+    assert!(compact.matched(ms(1), second, Vec::new(), true).is_none());
+    assert!(holds_up_sync(&compact));
+    assert!(is_full_download(compact.tick(ms(2_000)).pop(), &block));
+    assert_eq!(compact.senders_of(block.hash()).count(), 0);
+}
+
+#[test]
 fn late_response_completes_the_block() {
     let block = block(0, 5);
     let mut compact = CompactBlocks::default();

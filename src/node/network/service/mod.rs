@@ -615,7 +615,12 @@ impl Service {
                 snapshot,
             } => self.gossip.on_submitted(ctx, Some(source), has, snapshot),
             TaskResult::CompactMatched { fill, matches } => {
-                let is_downloading = self.sync.machine.is_downloading_block(&fill.block);
+                let senders = self.compact.machine.senders_of(fill.block);
+                let has_trusted_sender = senders
+                    .filter_map(|key| ctx.peers.by_key(key))
+                    .any(|id| ctx.is_trusted(&id));
+                let is_downloading =
+                    has_trusted_sender || self.sync.machine.is_downloading_block(&fill.block);
                 self.drive_compact(|machine, now| {
                     machine.matched(now, fill, matches, is_downloading)
                 })
