@@ -1,21 +1,22 @@
 //! The environment shared by all commands: data directory, settings and chain spec.
 
+use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::path::{self, Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
-use quarry_core::util::input;
+use quarry_core::util::{input, progress};
 use quarry_lab::Lab;
 use quarry_node::node::{
     self, ChainChoiceError, DataDir, Ephemeral, NetworkDir, NodeSettings, shell_word,
 };
 use quarry_node::wallet::wallet_file;
-use tracing_subscriber::fmt::writer::BoxMakeWriter;
+use tracing_subscriber::fmt::writer::{BoxMakeWriter, MakeWriterExt, OptionalWriter};
 
-use super::args::{GlobalArgs, UpArgs};
+use super::args::{GlobalArgs, UpArgs, check_utf8};
 use super::error::{CliError, CliResult, Context as _};
 use super::term::output::{LogWriter, Output};
 use super::term::passphrase::PassphraseSource;
@@ -88,21 +89,25 @@ impl Context {
 
     /// Initializes logging to standard error, for a command that does not run a node.
     pub(crate) fn start_logs(&self) -> CliResult {
-        self.log_to(QUIET, io::stderr().is_terminal(), |line| {
+        self.log_to(QUIET, io::stderr().is_terminal(), Weak::new(), |line| {
             drop(STDERR.write(line.as_bytes()))
         })
     }
 
-    /// Initializes logging. `print` gets each event, with its control characters escaped.
+    /// Initializes logging. `print` gets each event, with its control characters escaped. Progress is
+    /// also written to `caller`, for a user who waits for `--detach` and does not see the log.
     pub(crate) fn log_to(
         &self,
         default_level: &str,
         colours: bool,
+        caller: Weak<File>,
         print: impl Fn(&str) + Send + Sync + 'static,
     ) -> CliResult {
         let level = self.settings.log_level.as_deref().unwrap_or(default_level);
         let format = self.settings.log_format.unwrap_or_default();
-        let writer = BoxMakeWriter::new(Arc::new(LogWriter(print)));
+        let to_caller = move || OptionalWriter::from(caller.upgrade());
+        let to_caller = to_caller.with_filter(|event| event.target() == progress::TARGET);
+        let writer = BoxMakeWriter::new(Arc::new(LogWriter(print)).and(to_caller));
         node::init_telemetry(level, format, colours, writer).or_bad("--log-level")
     }
 
@@ -239,17 +244,6 @@ fn absolute_chain(chain: &str) -> String {
     };
     let full = full.and_then(|path| path.into_os_string().into_string().ok());
     full.unwrap_or_else(|| chain.to_owned())
-}
-
-/// Fails with the remedy if `path` is not UTF-8.
-pub(crate) fn check_utf8(path: &Path) -> Result<(), String> {
-    match path.to_str() {
-        Some(_) => Ok(()),
-        None => Err(format!(
-            "the path {} is not valid UTF-8; rename it, or use a symbolic link to it",
-            path.display()
-        )),
-    }
 }
 
 /// Returns the data directory as an absolute path, because suggested commands may be run from

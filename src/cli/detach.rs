@@ -16,9 +16,9 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 
@@ -101,22 +101,37 @@ fn read_summary(child: &mut Child, caught: &AtomicUsize) -> io::Result<String> {
 
 /// The caller of `--detach`, while the second process still shares its terminal.
 #[derive(Debug)]
-pub(crate) struct Caller(Inherited);
+pub(crate) struct Caller {
+    inherited: Inherited,
+    /// A copy of the caller's standard error.
+    errors: io::Result<Arc<File>>,
+}
 
 impl Caller {
     /// Returns the caller if this is the second process. Call it before any file is opened.
     pub(crate) fn find() -> Option<Self> {
-        env::var_os(MARK).map(|_| Self(Inherited::list()))
+        env::var_os(MARK).map(|_| Self {
+            inherited: Inherited::list(),
+            errors: io::stderr()
+                .as_fd()
+                .try_clone_to_owned()
+                .map(|it| Arc::new(it.into())),
+        })
+    }
+
+    /// The caller's standard error, for as long as the caller waits.
+    pub(crate) fn errors(&self) -> Weak<File> {
+        self.errors.as_ref().map(Arc::downgrade).unwrap_or_default()
     }
 
     /// Leaves the caller's session, closes the inherited descriptors, and redirects standard error
     /// to `log`. Call it after the last prompt, and before any child process is started.
     pub(crate) fn leave(self, log: &File) -> CliResult<WaitingCaller> {
-        self.0.close();
+        self.inherited.close();
         let leave = || -> io::Result<_> {
             let waiting = WaitingCaller {
                 summary: io::stdout().as_fd().try_clone_to_owned()?.into(),
-                errors: io::stderr().as_fd().try_clone_to_owned()?.into(),
+                errors: self.errors?,
                 is_released: false,
             };
             setsid()?;
@@ -135,7 +150,7 @@ impl Caller {
 #[derive(Debug)]
 pub(crate) struct WaitingCaller {
     summary: File,
-    errors: File,
+    errors: Arc<File>,
     is_released: bool,
 }
 
@@ -143,7 +158,7 @@ impl WaitingCaller {
     /// Prints a line to the caller's standard error.
     pub(crate) fn note(&self, text: &str) {
         // A failure to print the note must not fail the command.
-        let _ = writeln!(&self.errors, "{}", escape_controls(text));
+        let _ = writeln!(&*self.errors, "{}", escape_controls(text));
     }
 
     /// Sends the summary and lets the caller return. After an error the process must stop, because

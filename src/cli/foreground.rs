@@ -11,9 +11,10 @@ use tokio::runtime::Builder;
 use tokio_util::sync::CancellationToken;
 
 use super::context::Context;
+use super::detach::Caller;
 use super::error::{CliResult, Context as _};
-use super::term::screen::Screen;
-use super::term::{keyboard, stream};
+use super::term::screen::{Screen, is_foreground};
+use super::term::stream;
 
 /// Maximum number of tokio worker threads. Few are needed, because mining and validation have their
 /// own threads.
@@ -53,18 +54,25 @@ pub(crate) fn run_with_workers<W: Future<Output = CliResult>>(
 
 /// Initializes logging. Returns the screen if the command runs interactively: in the foreground of
 /// a terminal, and with neither `--json` nor `--detach`.
-pub(crate) fn start_output(context: &Context, is_detached: bool) -> CliResult<Option<Arc<Screen>>> {
+pub(crate) fn start_output(
+    context: &Context,
+    caller: Option<&Caller>,
+) -> CliResult<Option<Arc<Screen>>> {
+    let is_detached = caller.is_some();
+    let caller = caller.map(Caller::errors).unwrap_or_default();
     let on_terminal = !is_detached && io::stdin().is_terminal() && io::stdout().is_terminal();
-    let interactive = !context.out.is_json() && on_terminal && keyboard::is_foreground();
+    let interactive = !context.out.is_json() && on_terminal && is_foreground();
     let screen = interactive.then(|| Arc::new(Screen::default()));
     let colours = !is_detached && io::stderr().is_terminal();
     stream::never_block();
     match screen.clone().filter(|_| colours) {
         // On a screen, reorgs get a highlighted line of their own.
-        Some(screen) => context.log_to("warn,reorg=off", colours, move |line| screen.styled(line)),
+        Some(screen) => context.log_to("warn,reorg=off", colours, caller, move |line| {
+            screen.styled(line)
+        }),
         None => {
             let own = [context.network().log_file(), context.datadir.lab_log_file()];
-            context.log_to("info", colours, move |line| {
+            context.log_to("info", colours, caller, move |line| {
                 super::bounded_log::write(&own, line)
             })
         }

@@ -28,7 +28,7 @@ use std::time::Duration;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 pub(crate) use lab_node::LabNodeArgs;
 pub(crate) use network::{NetworkArgs, NetworkCommand};
-pub(crate) use normalise::print_error;
+pub(crate) use normalise::{check_utf8, print_error};
 use quarry_core::primitives::{Amount, Txid};
 use quarry_core::util::input::{clean, seconds};
 use quarry_node::miner::ThreadCount;

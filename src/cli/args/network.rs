@@ -17,7 +17,7 @@ use quarry_sim::model::topology::Topology;
 use quarry_sim::model::values::{Bandwidth, Coins, Delay, Factor, NodeRef, Percent, TrafficRate};
 
 use super::class::{ClassArgs, ClassCommand};
-use super::network_run::RunArgs;
+use super::network_run::{Credentials, RunArgs};
 use super::strategy::StrategyArgs;
 use super::{UpArgs, one_or_more};
 
@@ -124,18 +124,6 @@ pub(crate) struct AttachArgs {
     pub(crate) credentials: Credentials,
     #[command(flatten)]
     pub(crate) lab: LabArgs,
-}
-
-/// The RPC credentials of attached nodes.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Credentials {
-    /// RPC user of the attached nodes; the password comes from --password-file,
-    /// QUARRY_RPC_PASSWORD or a prompt
-    #[arg(long, env = "QUARRY_RPC_USER", value_name = "USER")]
-    pub(crate) user: Option<String>,
-    /// Read the RPC password from the first line of this file
-    #[arg(long, env = "QUARRY_RPC_PASSWORD_FILE", value_name = "FILE")]
-    pub(crate) password_file: Option<PathBuf>,
 }
 
 /// Subcommands of `network`. A node is given by its number or its name.

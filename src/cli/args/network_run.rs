@@ -8,7 +8,6 @@ use quarry_lab::experiment::{MAX_SIMULATED_RUNS, Shard, ranges};
 use quarry_lab::nodes::Target;
 use quarry_sim::report::record_level::RecordLevel;
 
-use super::network::Credentials;
 use super::strategy::StrategyArgs;
 
 /// Maximum of `--jobs`. Each job is a thread with several open files.
@@ -87,4 +86,16 @@ fn parse_setting(text: &str) -> Result<(String, Vec<String>), String> {
         return Err("expected KEY=VALUE or KEY=V1,V2…, such as latency=20ms,50ms".to_owned());
     }
     Ok((key.trim().to_owned(), values))
+}
+
+/// The RPC credentials of attached nodes.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Credentials {
+    /// RPC user of the attached nodes; the password comes from --password-file,
+    /// QUARRY_RPC_PASSWORD or a prompt
+    #[arg(long, env = "QUARRY_RPC_USER", value_name = "USER")]
+    pub(crate) user: Option<String>,
+    /// Read the RPC password from the first line of this file
+    #[arg(long, env = "QUARRY_RPC_PASSWORD_FILE", value_name = "FILE")]
+    pub(crate) password_file: Option<PathBuf>,
 }

@@ -11,8 +11,6 @@ use clap::{Arg, Command, Error, ValueHint};
 use quarry_core::util::input::{clean, escape_controls, expand_home};
 use quarry_node::wallet::wallet_file;
 
-use crate::cli::context::check_utf8;
-
 /// Makes `command` and its subcommands clean their variables and check their paths.
 pub(super) fn values(command: Command) -> Command {
     let command = command.mut_args(|arg| with_checked_path(with_clean_variable(arg)));
@@ -110,4 +108,15 @@ pub(crate) fn print_error(mut error: Error, arguments: &[OsString]) {
         "{}",
         escape_controls(&error.render().to_string())
     );
+}
+
+/// Fails with the remedy if `path` is not UTF-8.
+pub(crate) fn check_utf8(path: &Path) -> Result<(), String> {
+    match path.to_str() {
+        Some(_) => Ok(()),
+        None => Err(format!(
+            "the path {} is not valid UTF-8; rename it, or use a symbolic link to it",
+            path.display()
+        )),
+    }
 }

@@ -20,7 +20,7 @@ use signal_hook::flag::register_usize;
 use signal_hook::low_level::raise;
 use tokio_util::sync::CancellationToken;
 
-use super::screen::Screen;
+use super::screen::{Screen, is_foreground};
 
 /// Interval between checks for keys and signals. The thread never blocks in a read, because the OS
 /// would suspend the process if the job were then moved to the background.
@@ -36,14 +36,6 @@ const CTRL_BACKSLASH: u8 = 0x1c;
 const NO_SIGNAL: usize = 0;
 const SUSPEND: usize = 1;
 const CONTINUE: usize = 2;
-
-/// Returns false if this process is a background job (`quarry up &`). The OS would suspend a
-/// background job as soon as it changed the terminal mode.
-pub(crate) fn is_foreground() -> bool {
-    // The call fails if standard input is not our controlling terminal. Job control does not apply
-    // then.
-    !tcgetpgrp(stdin()).is_ok_and(|group| group != getpgrp())
-}
 
 /// Guard that stops reading keys and restores the terminal when dropped. Keep it until the command
 /// ends, because SIGTSTP has no effect afterwards.

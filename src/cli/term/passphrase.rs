@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use quarry_core::util::input::{self, BOM};
 use zeroize::Zeroizing;
 
+use super::phrase_prompt::{INTERRUPTED, MAX_PHRASE_BYTES};
 use crate::cli::error::{CliError, CliResult, Context as _};
 
 /// Environment variable with the wallet passphrase.
@@ -19,9 +20,6 @@ const VARIABLE: &str = "QUARRY_PASSPHRASE";
 /// Environment variable with the password for `rpc --connect`.
 const PASSWORD_VARIABLE: &str = "QUARRY_RPC_PASSWORD";
 
-/// Maximum input size for a recovery phrase. The longest phrase, 24 words of 8 letters, has 215
-/// bytes.
-pub(super) const MAX_PHRASE_BYTES: u64 = 4096;
 /// Maximum size of a passphrase or password file.
 const MAX_FILE_BYTES: u64 = 64 << 10;
 
@@ -172,7 +170,7 @@ pub(crate) fn expect_secret() {
 /// pasted secret as commands, and save it in its history.
 pub(crate) fn discard_typed_secrets() {
     #[cfg(unix)]
-    if EXPECTS_SECRET.load(Ordering::Relaxed) && super::keyboard::is_foreground() {
+    if EXPECTS_SECRET.load(Ordering::Relaxed) && super::screen::is_foreground() {
         // A signal may have ended the command while another thread was at a prompt.
         let _ = crossterm::terminal::disable_raw_mode();
         // This fails only without a terminal.
@@ -189,9 +187,6 @@ fn prompt_secret(prompt: &str) -> CliResult<Secret> {
             .or_fail_to("prompt for a passphrase"),
     }
 }
-
-/// The error kind that stands for Ctrl-C at a prompt. Readers would retry after `Interrupted`.
-pub(super) const INTERRUPTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
 /// Reads a line from the terminal without echo. Ctrl-C is intercepted here, because rpassword would
 /// let it terminate the process before the terminal mode is restored.

@@ -13,8 +13,11 @@ use rustix::termios::{
 };
 use zeroize::Zeroizing;
 
-use super::passphrase::{INTERRUPTED, MAX_PHRASE_BYTES, Secret};
-
+/// The error kind that stands for Ctrl-C at a prompt. Readers would retry after `Interrupted`.
+pub(super) const INTERRUPTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
+/// Maximum input size for a recovery phrase. The longest phrase, 24 words of 8 letters, has 215
+/// bytes.
+pub(super) const MAX_PHRASE_BYTES: u64 = 4096;
 /// The silence that ends a paste, in tenths of a second.
 const PAUSE: u8 = 4;
 /// The lengths of BIP39 phrases, in words.
@@ -65,7 +68,7 @@ impl Drop for Hidden {
 }
 
 /// Prompts for a phrase. Ctrl-C gives an error of the kind [`INTERRUPTED`].
-pub(super) fn read(prompt: &str) -> io::Result<Secret> {
+pub(super) fn read(prompt: &str) -> io::Result<Zeroizing<String>> {
     let mut hidden = Hidden::open()?;
     hidden.terminal.write_all(prompt.as_bytes())?;
     let limit = usize::try_from(MAX_PHRASE_BYTES).map_err(io::Error::other)?;

@@ -7,8 +7,9 @@ use crossterm::cursor::{MoveToColumn, MoveUp};
 use crossterm::queue;
 use crossterm::terminal::{self, Clear, ClearType};
 use quarry_core::util::input::escape_controls;
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
 
-use super::keyboard::is_foreground;
 use super::stream::STDOUT;
 
 /// Columns and rows to assume if the terminal does not report its size.
@@ -136,6 +137,14 @@ fn shorten(line: &str, width: usize) -> String {
     let kept: String = line.chars().take(width.saturating_sub(1)).collect();
     let end = kept.rfind(' ').map_or(kept.len(), |space| space + 1);
     format!("{}…", &kept[..end])
+}
+
+/// Returns false if this process is a background job (`quarry up &`). The OS would suspend a
+/// background job as soon as it changed the terminal mode.
+pub(crate) fn is_foreground() -> bool {
+    // The call fails if standard input is not our controlling terminal. Job control does not apply
+    // then.
+    !tcgetpgrp(io::stdin()).is_ok_and(|group| group != getpgrp())
 }
 
 #[cfg(test)]

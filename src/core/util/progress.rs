@@ -1,19 +1,11 @@
 //! Log lines that show the progress of work for which the user has to wait.
 
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
-
-use super::sync::lock;
-use crate::util::log;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
-static LATEST: Mutex<Option<String>> = Mutex::new(None);
-
-/// Takes the latest line, for a user who does not see the log.
-pub fn take_latest() -> Option<String> {
-    lock(&LATEST).take()
-}
+/// The log target of these lines.
+pub const TARGET: &str = "quarry::util::progress";
 
 /// Logs a line every two seconds. Shorter work logs nothing.
 pub struct ProgressLog {
@@ -34,9 +26,7 @@ impl ProgressLog {
         if self.last.elapsed() >= INTERVAL {
             self.last = Instant::now();
             let percent = (done.saturating_mul(100) / total.max(1)).min(99);
-            let line = format!("{work}: {percent} % done");
-            log::warn!("{line}");
-            *lock(&LATEST) = Some(line);
+            tracing::warn!(target: TARGET, "{work}: {percent} % done");
         }
     }
 }

@@ -1,10 +1,8 @@
 //! `network attach`: runs the lab on nodes that are already running.
 
-use std::env;
 use std::time::Duration;
 
 use quarry_core::consensus::{ChainSpec, Retarget};
-use quarry_core::util::input::clean;
 use quarry_lab::nodes::{Attachment, NodeSource, Target};
 use quarry_lab::session::Source;
 use quarry_sim::model::config::{BackendKind, LabConfig};
@@ -12,13 +10,13 @@ use quarry_sim::model::limits::{check_block_time, check_config};
 
 use super::{start, terminal};
 use crate::cli::args::NetworkArgs;
-use crate::cli::args::network::{AttachArgs, Credentials, LabArgs};
+use crate::cli::args::network::{AttachArgs, LabArgs};
+use crate::cli::args::network_run::Credentials;
 use crate::cli::context::Context;
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::passphrase::rpc_password;
 
-const TOKEN_VARIABLE: &str = "QUARRY_DASHBOARD_TOKEN";
 /// How long `--detach` looks for the nodes. In the foreground there is no limit.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -61,7 +59,7 @@ pub(super) fn run(
         None => config(context, flags, args.targets.len())?,
     };
     check_config(&config).map_err(CliError::usage)?;
-    let token = token()?;
+    let token = start::token()?;
     let attachment = Attachment {
         timeout: flags.detach.then_some(DETACH_TIMEOUT),
         is_scenario: scenario.is_some(),
@@ -117,20 +115,4 @@ fn config(context: &Context, flags: &LabArgs, targets: usize) -> CliResult<LabCo
         traffic: flags.traffic.map_or(0.0, |rate| rate.0),
         ..start::config_on(chain, flags, targets, BackendKind::Nodes)?
     })
-}
-
-/// Reads the dashboard's token from the environment. The error does not repeat it.
-pub(super) fn token() -> CliResult<Option<String>> {
-    let text = env::var_os(TOKEN_VARIABLE).unwrap_or_default();
-    let text = text.to_string_lossy();
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-    match clean(&text) {
-        "" => Ok(None),
-        token if (16..=128).contains(&token.len()) && token.chars().all(is_allowed) => {
-            Ok(Some(token.to_owned()))
-        }
-        _ => Err(CliError::usage(format!(
-            "{TOKEN_VARIABLE} must have 16 to 128 letters, digits, hyphens or underscores"
-        ))),
-    }
 }

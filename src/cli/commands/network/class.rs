@@ -13,6 +13,7 @@ use serde_json::json;
 use super::control::connect;
 use super::explain;
 use super::save::write_own_file;
+use super::table::join_line;
 use crate::cli::args::class::{ClassCommand, StudentArg};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
@@ -138,19 +139,6 @@ fn write_csv(context: &Context, class: &ClassStatus, file: Option<&Path>) -> Cli
         None => context
             .out
             .show(|| json!(class.students), || csv.trim_end().to_owned()),
-    }
-}
-
-/// Says how students join.
-pub(super) fn join_line(class: &ClassStatus) -> String {
-    let [url, code] = [&class.url, &class.code].map(|text| text.as_deref().unwrap_or_default());
-    let locked = if class.locked { " (locked)" } else { "" };
-    match &class.name {
-        name if class.url.is_none() => format!("The class '{name}' is not running{locked}"),
-        name if *name == ClassName::default().to_string() => {
-            format!("Students join at {url} with the code {code}{locked}")
-        }
-        name => format!("Students of '{name}' join at {url} with the code {code}{locked}"),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Turns the flags of `network` into the configuration of a live lab.
 
+use std::env;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use quarry_sim::model::topology::Topology;
 use quarry_sim::model::values::LinkShape;
 use quarry_sim::scenario::Scenario;
 
-use super::{attach, terminal};
+use super::terminal;
 use crate::cli::args::NetworkArgs;
 use crate::cli::args::class::ClassArgs;
 use crate::cli::args::network::LabArgs;
@@ -26,6 +27,7 @@ use crate::cli::context::Context;
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult, Context as _};
 
+const TOKEN_VARIABLE: &str = "QUARRY_DASHBOARD_TOKEN";
 const DEFAULT_NODES: usize = 3;
 /// The default block time of a class, and the target spacing of its stored chain.
 const CLASS_BLOCK_TIME: Duration = Duration::from_secs(10);
@@ -81,7 +83,7 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
             .listen
             .ip
             .get_or_insert(Ipv4Addr::UNSPECIFIED.into());
-        session.access.token = attach::token()?;
+        session.access.token = token()?;
         (session.access.hosts).extend(url.iter().map(|url| url.host.clone()));
         session.class = Some(ClassSettings {
             name: args.class.class_name.clone().unwrap_or_default(),
@@ -210,4 +212,20 @@ pub(super) fn config_on(
         topology_seed: args.seed.unwrap_or(1),
         allow_disconnected: false,
     })
+}
+
+/// Reads the dashboard's token from the environment. The error does not repeat it.
+pub(super) fn token() -> CliResult<Option<String>> {
+    let text = env::var_os(TOKEN_VARIABLE).unwrap_or_default();
+    let text = text.to_string_lossy();
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    match clean(&text) {
+        "" => Ok(None),
+        token if (16..=128).contains(&token.len()) && token.chars().all(is_allowed) => {
+            Ok(Some(token.to_owned()))
+        }
+        _ => Err(CliError::usage(format!(
+            "{TOKEN_VARIABLE} must have 16 to 128 letters, digits, hyphens or underscores"
+        ))),
+    }
 }

@@ -4,11 +4,10 @@ use std::collections::HashSet;
 
 use quarry_core::util::format;
 use quarry_core::util::input::escape_controls;
-use quarry_lab::directory::Endpoint;
+use quarry_lab::directory::{ClassName, Endpoint};
 use quarry_sim::model::names::format_groups;
-use quarry_sim::model::status::{NodeStatus, Status};
+use quarry_sim::model::status::{ClassStatus, NodeStatus, Status};
 
-use super::class::join_line;
 use crate::cli::published;
 
 /// Maximum number of tips in the row of a group.
@@ -179,6 +178,19 @@ pub(super) fn summary(status: &Status) -> String {
             format!("simulated for {time}, {pace}\n{network}")
         }
         None => network,
+    }
+}
+
+/// Says how students join.
+pub(super) fn join_line(class: &ClassStatus) -> String {
+    let [url, code] = [&class.url, &class.code].map(|text| text.as_deref().unwrap_or_default());
+    let locked = if class.locked { " (locked)" } else { "" };
+    match &class.name {
+        name if class.url.is_none() => format!("The class '{name}' is not running{locked}"),
+        name if *name == ClassName::default().to_string() => {
+            format!("Students join at {url} with the code {code}{locked}")
+        }
+        name => format!("Students of '{name}' join at {url} with the code {code}{locked}"),
     }
 }
 

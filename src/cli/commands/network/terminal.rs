@@ -42,7 +42,7 @@ pub(super) fn run(
     caller: Option<Caller>,
 ) -> CliResult {
     run_until_stopped(|stop| async move {
-        let screen = start_output(context, caller.is_some())?;
+        let screen = start_output(context, caller.as_ref())?;
         if let Some(name) = context.named_wallet() {
             let why = "each node uses its own default wallet";
             let out = context.out;

@@ -183,7 +183,7 @@ async fn start_and_run(
             context.spec.name
         )));
     }
-    report.screen = start_output(&context, caller.is_some())?;
+    report.screen = start_output(&context, caller.as_ref())?;
     let config = {
         let context = Arc::clone(&context);
         // This blocks: it may prompt for a passphrase and derive keys.
@@ -202,7 +202,7 @@ async fn start_and_run(
     let mut handover = None;
     loop {
         let start = node::start(&config, handover, stop.child_token());
-        let node = match with_progress(start, report.caller.as_ref()).await {
+        let node = match start.await {
             Ok(node) => node,
             Err(StartError::Stopped) => return Ok(()),
             Err(error) => return Err(error).or_fail(),
@@ -210,19 +210,6 @@ async fn start_and_run(
         handover = run_node(&context, &config, node, report).await?;
         if handover.is_none() || stop.is_cancelled() {
             return Ok(());
-        }
-    }
-}
-
-/// Awaits `work`, and shows the progress that it logs to the caller of `--detach`.
-async fn with_progress<T>(work: impl Future<Output = T>, caller: Option<&WaitingCaller>) -> T {
-    let mut work = std::pin::pin!(work);
-    loop {
-        if let Ok(result) = tokio::time::timeout(Duration::from_secs(1), &mut work).await {
-            return result;
-        }
-        if let Some((caller, line)) = caller.zip(quarry_core::util::progress::take_latest()) {
-            caller.note(&line);
         }
     }
 }
