@@ -1,6 +1,7 @@
-//! Deprecated aliases for renamed public items.
+//! Released items that the product does not use, and deprecated aliases for renamed ones.
 
 use super::{BlockValidationResult, ChainSpec, HeaderChain, ParentContext, RuleError};
+use crate::primitives::PubkeyHash;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `BlockValidationResult`")]
@@ -53,5 +54,15 @@ impl HeaderChain {
     #[deprecated(note = "renamed to `tip_context`")]
     pub const fn end(&self) -> &ParentContext {
         self.tip_context()
+    }
+}
+
+impl ChainSpec {
+    /// Creates a network with the parameters of [`ChainSpec::dev`] and mines a genesis block that
+    /// pays `payout`.
+    ///
+    /// `time` is in Unix seconds. Takes about two million hashes.
+    pub fn new_network(name: &str, payout: PubkeyHash, time: u32) -> Self {
+        Self::draft(name, payout, time).with_mined_genesis()
     }
 }

@@ -33,14 +33,6 @@ impl ChainSpec {
         }
     }
 
-    /// Creates a network with the parameters of [`ChainSpec::dev`] and mines a genesis block that
-    /// pays `payout`.
-    ///
-    /// `time` is in Unix seconds. Takes about two million hashes.
-    pub fn new_network(name: &str, payout: PubkeyHash, time: u32) -> Self {
-        Self::draft(name, payout, time).with_mined_genesis()
-    }
-
     /// Like [`Self::new_network`], but leaves the genesis block unmined, so that parameters can
     /// still be changed.
     #[doc(hidden)]

@@ -1,10 +1,10 @@
-//! Deprecated aliases for renamed and moved public items.
+//! Released items that the product does not use, and deprecated aliases for renamed ones.
 
 use std::sync::Arc;
 
 use super::{
-    Audit, BlockAccepted, ChainHandle, ChainReader, ColumnAudit, ColumnDigest, PreparedBlock,
-    Reindexed, Revalidation, SubmitError,
+    Audit, BlockAccepted, ChainHandle, ChainReader, ColumnAudit, ColumnDigest, PendingBlockResult,
+    PreparedBlock, Reindexed, Revalidation, SubmitError,
 };
 use quarry_core::primitives::Block;
 
@@ -81,6 +81,36 @@ impl ColumnDigest {
 }
 
 impl ChainHandle {
+    /// Like [`Self::submit_block_blocking`], but may skip the fsync. Use it when another block
+    /// follows immediately: submitting the last block normally fsyncs all of them.
+    ///
+    /// # Errors
+    /// A [`SubmitError`] on rejection, storage failure or shutdown.
+    ///
+    /// # Panics
+    /// Panics if called from an async runtime.
+    pub fn submit_unsynced_block_blocking(
+        &self,
+        block: impl Into<Arc<Block>>,
+    ) -> Result<BlockAccepted, SubmitError> {
+        self.submit_prepared_blocking(PreparedBlock::received(block.into()).defer_sync())
+    }
+
+    /// Queues a block without waiting for its result, so that consecutive blocks can be pipelined.
+    /// `more` means that another block follows immediately; the chain may then delay the result by
+    /// some milliseconds to commit more blocks in one batch.
+    ///
+    /// # Errors
+    /// [`SubmitError::Stopped`].
+    pub async fn send_block(
+        &self,
+        block: Arc<Block>,
+        more: bool,
+    ) -> Result<PendingBlockResult, SubmitError> {
+        self.send_prepared(PreparedBlock::received(block), more)
+            .await
+    }
+
     #[doc(hidden)]
     #[deprecated(note = "renamed to `begin_shutdown`")]
     pub fn begin_end(&self) {

@@ -172,21 +172,6 @@ impl ChainHandle {
         self.request_blocking(|reply| Command::Block(Box::new(block), false, reply))
     }
 
-    /// Like [`Self::submit_block_blocking`], but may skip the fsync. Use it when another block
-    /// follows immediately: submitting the last block normally fsyncs all of them.
-    ///
-    /// # Errors
-    /// A [`SubmitError`] on rejection, storage failure or shutdown.
-    ///
-    /// # Panics
-    /// Panics if called from an async runtime.
-    pub fn submit_unsynced_block_blocking(
-        &self,
-        block: impl Into<Arc<Block>>,
-    ) -> Result<BlockAccepted, SubmitError> {
-        self.submit_prepared_blocking(PreparedBlock::received(block.into()).defer_sync())
-    }
-
     /// Fsyncs all accepted blocks. Needed if a series of [`Self::submit_unsynced_block_blocking`]
     /// calls does not end with a normal submission.
     ///
@@ -197,21 +182,6 @@ impl ChainHandle {
     /// Panics if called from an async runtime.
     pub fn sync_blocking(&self) -> Result<(), SubmitError> {
         self.request_blocking(Command::Sync)
-    }
-
-    /// Queues a block without waiting for its result, so that consecutive blocks can be pipelined.
-    /// `more` means that another block follows immediately; the chain may then delay the result by
-    /// some milliseconds to commit more blocks in one batch.
-    ///
-    /// # Errors
-    /// [`SubmitError::Stopped`].
-    pub async fn send_block(
-        &self,
-        block: Arc<Block>,
-        more: bool,
-    ) -> Result<PendingBlockResult, SubmitError> {
-        self.send_prepared(PreparedBlock::received(block), more)
-            .await
     }
 
     /// Like [`Self::send_block`], for a prepared block.

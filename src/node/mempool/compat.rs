@@ -1,11 +1,12 @@
-//! Deprecated aliases that keep the previous public names compiling.
+//! Released items that the product does not use, and deprecated aliases for renamed ones.
 
 use std::collections::{BTreeSet, HashSet};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::{
-    Accepted, AddressDelta, Candidate, ChainView, Cursor, MempoolHandle, Page, Pool, RejectError,
-    TxSource, TxSubmission,
+    Accepted, AddressDelta, Candidate, ChainView, Cursor, ImportOptions, MempoolHandle, Page, Pool,
+    RejectError, TxSource, TxSubmission,
 };
 use quarry_core::consensus::{ChainSpec, RuleError};
 use quarry_core::primitives::{OutPoint, Transaction, Txid};
@@ -38,6 +39,29 @@ impl RejectError {
 }
 
 impl MempoolHandle {
+    /// Writes the mempool file now, as at shutdown, and returns its path.
+    ///
+    /// # Errors
+    /// Returns a message if no file is configured, the write fails or the mempool has stopped.
+    pub fn save_blocking(&self) -> Result<PathBuf, String> {
+        self.save_with_warning_blocking().map(|(path, _)| path)
+    }
+
+    /// Imports a file written by [`Self::save_blocking`], and returns once all its transactions are
+    /// processed. If `as_new` is set, the current time replaces the stored arrival times. Stored
+    /// fee deltas are ignored.
+    ///
+    /// # Errors
+    /// Returns a message if the file is missing, unreadable or corrupt, or the mempool has stopped.
+    pub fn import_blocking(&self, path: &Path, as_new: bool) -> Result<(), String> {
+        let options = ImportOptions {
+            use_current_time: as_new,
+            apply_fee_deltas: false,
+            keep_local: true,
+        };
+        self.import_with_blocking(path, options).map(drop)
+    }
+
     #[doc(hidden)]
     #[deprecated(note = "renamed to `get_cached`")]
     pub fn glimpse(&self, txid: &Txid) -> Option<Arc<Transaction>> {

@@ -3,12 +3,15 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 
 use tokio_util::sync::CancellationToken;
 
 use super::{
     DataDir, ListenAt, MineError, NetworkDir, NodeError, OfflineChain, RunningNode, StartError,
 };
+use crate::mempool::{self, MempoolError, Policy, RejectError, TxSource};
+use crate::miner;
 use quarry_core::primitives::{BlockHash, PubkeyHash, Transaction};
 
 pub use super::config::compat::{NodeConfig, Settings};
@@ -147,6 +150,43 @@ impl ListenAt {
 }
 
 impl OfflineChain {
+    /// Mines one block that contains `tx` and pays its reward to `payout`.
+    ///
+    /// # Errors
+    /// [`MineError`]. The chain is unchanged.
+    pub fn mine_transaction(
+        &self,
+        tx: Transaction,
+        payout: PubkeyHash,
+    ) -> Result<BlockHash, MineError> {
+        let internal = |error: &dyn std::fmt::Display| MineError::Internal(error.to_string());
+        let clock = self.time.clock();
+        let (mempool, task) =
+            mempool::spawn(self.chain().clone(), Policy::default(), clock.clone())
+                .map_err(|error| internal(&error))?;
+        let mined = mempool
+            .submit_blocking(tx, TxSource::Local)
+            .map_err(MineError::Refused)
+            .and_then(|_| {
+                let never = AtomicBool::new(false);
+                miner::generate_blocking(self.chain(), Some(&mempool), payout, 1, &clock, &never)
+                    .map_err(MineError::Mining)
+            });
+        mempool.stop_blocking();
+        match task.join() {
+            // The mempool's database error explains why mining failed.
+            Err(MempoolError::Storage(reason)) if mined.is_err() => {
+                return Err(MineError::Refused(RejectError::Storage(reason)));
+            }
+            joined => joined.map_err(|error| internal(&error))?,
+        }
+        let hashes = mined?;
+        hashes
+            .last()
+            .copied()
+            .ok_or_else(|| MineError::Internal("the miner returned no block".to_owned()))
+    }
+
     #[doc(hidden)]
     #[deprecated(note = "renamed to `has_header`")]
     pub fn knows(&self, hash: &BlockHash) -> bool {

@@ -1,9 +1,19 @@
-//! Deprecated aliases of renamed public items.
+//! Released items that the product does not use, and deprecated aliases for renamed ones.
 
-use quarry_core::primitives::{BlockHash, ChainId, OutPoint, PubkeyHash, Transaction, Txid};
+use std::path::Path;
 
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::SecretKey;
+use quarry_core::primitives::unix_now;
+use quarry_core::primitives::{
+    Amount, BlockHash, ChainId, OutPoint, PubkeyHash, Transaction, Txid,
+};
+
+use super::spend::tx_builder::sweep_amounts;
 use super::{
-    AddressRanges, ListedCoin, Outgoing, Payee, TxStatus, TxStore, Wallet, WalletError, WalletTx,
+    AddressRanges, FeeRate, GAP_LIMIT, ListedCoin, Outgoing, Payee, Payment, PaymentError,
+    PreparedTransaction, SignedTransaction, TxStatus, TxStore, Wallet, WalletCoin, WalletError,
+    WalletTx, prepare, sign_prepared, wallet_name,
 };
 
 #[doc(hidden)]
@@ -38,6 +48,20 @@ pub use super::WalletBalances as BookBalances;
 pub use super::wallets_dir as named_folder;
 
 impl Wallet {
+    /// Returns the addresses that have entered the [`lookahead`](Self::lookahead) since `before`.
+    #[must_use]
+    pub fn lookahead_since(&self, coin_type: u32, before: &AddressRanges) -> Vec<PubkeyHash> {
+        self.unrevealed(coin_type, GAP_LIMIT, Some(before))
+    }
+
+    /// Creates a watch-only wallet, which has no private keys and watches imported descriptors.
+    ///
+    /// # Errors
+    /// [`WalletError::AlreadyExists`], or an I/O error.
+    pub fn create_watch_only(path: impl AsRef<Path>) -> Result<Self, WalletError> {
+        Self::create_watch_only_at(path.as_ref(), unix_now())
+    }
+
     #[doc(hidden)]
     #[deprecated(note = "renamed to `address_ranges`")]
     #[must_use]
@@ -218,4 +242,47 @@ impl WalletTx {
     pub const fn point(&self, output: &Payee) -> OutPoint {
         self.outpoint(output)
     }
+}
+
+/// Returns the wallet name for a file in [`wallets_dir`]. Returns `None` if it is not a wallet
+/// file's name, or if the wallet name contains `/` and so differs from the file's stem.
+#[must_use]
+pub fn name_of_file(path: &Path) -> Option<&str> {
+    let stem = path.file_stem()?.to_str()?;
+    (wallet_name(path)? == stem).then_some(stem)
+}
+
+/// Selects coins, builds the transaction and signs every input. The result is deterministic (RFC
+/// 6979 signatures).
+///
+/// `key_for` returns the private key of an address, or `None` if the wallet does not own it. The
+/// signed transaction is checked against the context-free consensus rules of `spec`.
+///
+/// # Errors
+/// The errors of [`prepare`] and [`sign_prepared`].
+pub fn build_and_sign(
+    spec: &ChainSpec,
+    payment: &Payment,
+    key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
+) -> Result<SignedTransaction, PaymentError> {
+    sign_prepared(spec, prepare(payment)?, key_for)
+}
+
+/// Builds a transaction that sweeps all `coins`, as `sendall` does. Recipients with an amount
+/// receive it, and the others share the rest equally.
+///
+/// # Errors
+/// [`PaymentError`].
+pub fn prepare_all(
+    coins: &[WalletCoin],
+    recipients: &[(PubkeyHash, Option<Amount>)],
+    fee_rate: FeeRate,
+    lock_time: u32,
+) -> Result<PreparedTransaction, PaymentError> {
+    let paid = sweep_amounts(coins, recipients, fee_rate, Amount::ZERO)?;
+    prepare(&Payment {
+        fixed: coins.to_vec(),
+        lock_time,
+        ..Payment::new(paid, fee_rate, PubkeyHash::ZERO, Vec::new())
+    })
 }

@@ -58,7 +58,7 @@ pub use keychain::imports::{Import, ListedDescriptor, MAX_IMPORT_RANGE};
 pub(crate) use keychain::test_accounts::MAX_TEST_ACCOUNTS;
 pub use keychain::test_accounts::{TEST_PHRASE, test_keys};
 pub use metadata::{MAX_COMMENT_BYTES, MAX_LABEL_BYTES, check_label};
-pub use paths::{WalletNameError, name_of_file, wallet_file, wallets_dir};
+pub use paths::{WalletNameError, wallet_file, wallets_dir};
 pub(crate) use paths::{files_of_wallet, wallet_name};
 pub use persist::outgoing::Outgoing;
 pub use psbt::{InputState, Psbt, PsbtError, PsbtInput, PsbtKey};
@@ -67,8 +67,8 @@ pub use spend::coin_selection::{
 };
 #[allow(deprecated)]
 pub use spend::tx_builder::{
-    ABSURD_FEE, ABSURD_FEE_SHARE, Payment, PreparedTransaction, SignedTransaction, build_and_sign,
-    prepare, prepare_all, sign_prepared, worth_spending,
+    ABSURD_FEE, ABSURD_FEE_SHARE, Payment, PreparedTransaction, SignedTransaction, prepare,
+    sign_prepared, worth_spending,
 };
 pub(crate) use tx_store::{BlockConflict, MissingAncestor, TxRecord};
 pub use tx_store::{ListedCoin, Payee, TxStatus, TxStore, WalletBalances, WalletTx};

@@ -56,14 +56,6 @@ pub(crate) fn wallet_name(path: &Path) -> Option<String> {
     (path.extension()? == EXTENSION && is_valid_name(&name)).then_some(name)
 }
 
-/// Returns the wallet name for a file in [`wallets_dir`]. Returns `None` if it is not a wallet
-/// file's name, or if the wallet name contains `/` and so differs from the file's stem.
-#[must_use]
-pub fn name_of_file(path: &Path) -> Option<&str> {
-    let stem = path.file_stem()?.to_str()?;
-    (wallet_name(path)? == stem).then_some(stem)
-}
-
 fn is_valid_name(name: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b" ._-/".contains(&byte);
     // HTTP clients remove such segments from the path `/wallet/NAME`.
@@ -90,6 +82,7 @@ pub(crate) fn files_of_wallet(path: &Path) -> Vec<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wallet::name_of_file;
 
     #[test]
     fn wallet_names_cannot_escape_wallets_dir() {

@@ -156,14 +156,6 @@ impl Wallet {
         Self::of_file(path, file, hash, Some(unlocked))
     }
 
-    /// Creates a watch-only wallet, which has no private keys and watches imported descriptors.
-    ///
-    /// # Errors
-    /// [`WalletError::AlreadyExists`], or an I/O error.
-    pub fn create_watch_only(path: impl AsRef<Path>) -> Result<Self, WalletError> {
-        Self::create_watch_only_at(path.as_ref(), unix_now())
-    }
-
     /// Like [`create_watch_only`](Self::create_watch_only), with `now` as the creation time.
     pub(crate) fn create_watch_only_at(path: &Path, now: u64) -> Result<Self, WalletError> {
         io::create_parent_dir(path)?;

@@ -544,14 +544,6 @@ impl MempoolHandle {
         *fixed.unwrap_or_else(PoisonError::into_inner) = rate;
     }
 
-    /// Writes the mempool file now, as at shutdown, and returns its path.
-    ///
-    /// # Errors
-    /// Returns a message if no file is configured, the write fails or the mempool has stopped.
-    pub fn save_blocking(&self) -> Result<PathBuf, String> {
-        self.save_with_warning_blocking().map(|(path, _)| path)
-    }
-
     /// Like [`Self::save_blocking`], but also reports a failure to save the fee estimates.
     pub(crate) fn save_with_warning_blocking(&self) -> SaveResult {
         let (reply, response) = oneshot::channel();
@@ -560,21 +552,6 @@ impl MempoolHandle {
             .blocking_send(Command::Save(reply))
             .map_err(|_| stopped())?;
         response.blocking_recv().unwrap_or_else(|_| Err(stopped()))
-    }
-
-    /// Imports a file written by [`Self::save_blocking`], and returns once all its transactions are
-    /// processed. If `as_new` is set, the current time replaces the stored arrival times. Stored
-    /// fee deltas are ignored.
-    ///
-    /// # Errors
-    /// Returns a message if the file is missing, unreadable or corrupt, or the mempool has stopped.
-    pub fn import_blocking(&self, path: &Path, as_new: bool) -> Result<(), String> {
-        let options = ImportOptions {
-            use_current_time: as_new,
-            apply_fee_deltas: false,
-            keep_local: true,
-        };
-        self.import_with_blocking(path, options).map(drop)
     }
 
     /// Like [`Self::import_blocking`], with all options. Returns the number of the file's

@@ -314,6 +314,12 @@ impl super::Sync {
 }
 
 impl super::SyncState {
+    /// Whether the node is in initial block download: it is downloading many blocks for validated
+    /// headers, so mining on its tip would only create forks. Unproven claims do not count.
+    pub const fn is_initial_block_download(&self) -> bool {
+        matches!(self, Self::Blocks { .. }) && self.is_behind()
+    }
+
     #[doc(hidden)]
     #[deprecated(note = "renamed to `is_initial_block_download`")]
     pub const fn is_catching_up(&self) -> bool {

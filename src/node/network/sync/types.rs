@@ -311,12 +311,6 @@ pub enum SyncState {
 }
 
 impl SyncState {
-    /// Whether the node is in initial block download: it is downloading many blocks for validated
-    /// headers, so mining on its tip would only create forks. Unproven claims do not count.
-    pub const fn is_initial_block_download(&self) -> bool {
-        matches!(self, Self::Blocks { .. }) && self.is_behind()
-    }
-
     /// Like [`Self::is_initial_block_download`], but also true if a peer merely claims to be far
     /// ahead.
     pub const fn is_behind(&self) -> bool {

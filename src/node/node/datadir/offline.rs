@@ -7,7 +7,7 @@
 use std::sync::atomic::AtomicBool;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::primitives::{Block, BlockHash, Coin, OutPoint, PubkeyHash, Transaction};
+use quarry_core::primitives::{Block, BlockHash, Coin, OutPoint, PubkeyHash};
 
 use super::NetworkDir;
 use super::open::{self, OpenError};
@@ -17,7 +17,7 @@ use crate::chain::{
     PendingBlockResult, PreparedBlock, Revalidation, SettableClock, SubmitError, Tip,
     WriterFailure,
 };
-use crate::mempool::{self, MempoolError, Policy, RejectError, TxSource};
+use crate::mempool::RejectError;
 use crate::miner::{self, GenerateError, GenerateOptions};
 use crate::node::mock_time;
 use crate::storage::StorageError;
@@ -27,7 +27,7 @@ use crate::storage::StorageError;
 pub struct OfflineChain {
     /// `None` once the chain is closed.
     open: Option<(ChainHandle, ChainWriter)>,
-    pub(super) time: SettableClock,
+    pub(in crate::node) time: SettableClock,
 }
 
 /// The result of submitting a block.
@@ -112,7 +112,7 @@ impl OfflineChain {
         self.time.mock_time()
     }
 
-    pub(super) fn chain(&self) -> &ChainHandle {
+    pub(in crate::node) fn chain(&self) -> &ChainHandle {
         let (chain, _) = self
             .open
             .as_ref()
@@ -212,43 +212,6 @@ impl OfflineChain {
         let result = self.reader().revalidate(&scratch, &mut report);
         reindex::remove_all(&scratch)?;
         Ok(result?.expect("the progress callback never cancels"))
-    }
-
-    /// Mines one block that contains `tx` and pays its reward to `payout`.
-    ///
-    /// # Errors
-    /// [`MineError`]. The chain is unchanged.
-    pub fn mine_transaction(
-        &self,
-        tx: Transaction,
-        payout: PubkeyHash,
-    ) -> Result<BlockHash, MineError> {
-        let internal = |error: &dyn std::fmt::Display| MineError::Internal(error.to_string());
-        let clock = self.time.clock();
-        let (mempool, task) =
-            mempool::spawn(self.chain().clone(), Policy::default(), clock.clone())
-                .map_err(|error| internal(&error))?;
-        let mined = mempool
-            .submit_blocking(tx, TxSource::Local)
-            .map_err(MineError::Refused)
-            .and_then(|_| {
-                let never = AtomicBool::new(false);
-                miner::generate_blocking(self.chain(), Some(&mempool), payout, 1, &clock, &never)
-                    .map_err(MineError::Mining)
-            });
-        mempool.stop_blocking();
-        match task.join() {
-            // The mempool's database error explains why mining failed.
-            Err(MempoolError::Storage(reason)) if mined.is_err() => {
-                return Err(MineError::Refused(RejectError::Storage(reason)));
-            }
-            joined => joined.map_err(|error| internal(&error))?,
-        }
-        let hashes = mined?;
-        hashes
-            .last()
-            .copied()
-            .ok_or_else(|| MineError::Internal("the miner returned no block".to_owned()))
     }
 
     /// Mines up to `count` coinbase-only blocks that pay `payout`, and returns their hashes. `more`

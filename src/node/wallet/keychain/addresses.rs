@@ -87,12 +87,6 @@ impl Wallet {
         self.unrevealed(coin_type, GAP_LIMIT, None)
     }
 
-    /// Returns the addresses that have entered the [`lookahead`](Self::lookahead) since `before`.
-    #[must_use]
-    pub fn lookahead_since(&self, coin_type: u32, before: &AddressRanges) -> Vec<PubkeyHash> {
-        self.unrevealed(coin_type, GAP_LIMIT, Some(before))
-    }
-
     /// Returns the next `count` unrevealed addresses of each branch, except those that were among
     /// the next `count` at the time `before`.
     pub(crate) fn unrevealed(

@@ -178,22 +178,6 @@ pub struct SignedTransaction {
     pub change: Option<Amount>,
 }
 
-/// Selects coins, builds the transaction and signs every input. The result is deterministic (RFC
-/// 6979 signatures).
-///
-/// `key_for` returns the private key of an address, or `None` if the wallet does not own it. The
-/// signed transaction is checked against the context-free consensus rules of `spec`.
-///
-/// # Errors
-/// The errors of [`prepare`] and [`sign_prepared`].
-pub fn build_and_sign(
-    spec: &ChainSpec,
-    payment: &Payment,
-    key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
-) -> Result<SignedTransaction, PaymentError> {
-    sign_prepared(spec, prepare(payment)?, key_for)
-}
-
 /// Signs every input of a prepared transaction.
 ///
 /// # Errors
@@ -381,26 +365,7 @@ pub fn worth_spending(
     Ok(coins)
 }
 
-/// Builds a transaction that sweeps all `coins`, as `sendall` does. Recipients with an amount
-/// receive it, and the others share the rest equally.
-///
-/// # Errors
-/// [`PaymentError`].
-pub fn prepare_all(
-    coins: &[WalletCoin],
-    recipients: &[(PubkeyHash, Option<Amount>)],
-    fee_rate: FeeRate,
-    lock_time: u32,
-) -> Result<PreparedTransaction, PaymentError> {
-    let paid = sweep_amounts(coins, recipients, fee_rate, Amount::ZERO)?;
-    prepare(&Payment {
-        fixed: coins.to_vec(),
-        lock_time,
-        ..Payment::new(paid, fee_rate, PubkeyHash::ZERO, Vec::new())
-    })
-}
-
-/// Returns what each recipient of [`prepare_all`] gets, after the fee and `ancestor_fee`.
+/// Returns what each recipient of a sweep gets, after the fee and `ancestor_fee`.
 pub(crate) fn sweep_amounts(
     coins: &[WalletCoin],
     recipients: &[(PubkeyHash, Option<Amount>)],

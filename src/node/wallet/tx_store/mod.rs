@@ -13,6 +13,7 @@
 //! - A rescan followed by [`TxStore::restore`] rebuilds an equal store (W6 in `tests/faults.md`).
 
 mod checkpoint;
+mod compat;
 mod confirmed;
 mod funds;
 mod missing_rewards;
@@ -185,12 +186,6 @@ impl TxStore {
             }
         }
         self.insert(entry);
-    }
-
-    /// Marks a transaction as conflicted because `block`, at or below the store's tip, spends one
-    /// of its non-wallet inputs.
-    pub fn mark_conflicted(&mut self, txid: &Txid, block: (BlockHash, u32)) {
-        self.add_conflict(txid, BlockConflict::new(OutPoint::NULL, Txid::ZERO, block));
     }
 
     /// Undoes the tip block. Its transactions do not count as mempool transactions until they are

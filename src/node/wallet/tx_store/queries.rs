@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
 
-use super::transaction::{UNCONFIRMED, credits, inputs};
+use super::transaction::{UNCONFIRMED, inputs};
 use super::{Payee, TxStatus, TxStore, WalletTx};
 use crate::storage::Order;
 use crate::wallet::balance::{AddressCoins, BalanceContext};
@@ -99,12 +99,6 @@ impl TxStore {
     /// Returns all unspent wallet outputs: confirmed ones, oldest first, then those in the mempool.
     pub fn unspent(&self) -> impl Iterator<Item = ListedCoin> {
         self.listed_all(self.confirmed.coins_at(0..=u32::MAX))
-            .chain(self.mempool_coins())
-    }
-
-    /// Like [`unspent`](Self::unspent), but skips confirmed zero-value outputs at no cost.
-    pub fn unspent_nonzero(&self) -> impl Iterator<Item = ListedCoin> {
-        self.listed_all(self.confirmed.nonzero_coins())
             .chain(self.mempool_coins())
     }
 
@@ -201,7 +195,7 @@ impl TxStore {
         Some((totals.transactions, coins))
     }
 
-    fn listed_all<'b>(
+    pub(super) fn listed_all<'b>(
         &'b self,
         coins: impl Iterator<Item = (OutPoint, Coin)> + 'b,
     ) -> impl Iterator<Item = ListedCoin> + 'b {
@@ -403,24 +397,6 @@ impl TxStore {
         let inactive = self.unconfirmed.inactive_outgoing();
         let all = inactive.chain(self.unconfirmed.dead_outgoing());
         all.map(|entry| &entry.view)
-    }
-
-    /// Describes a transaction of a disconnected block that pays the wallet. One that the store has
-    /// never seen counts as inactive.
-    #[must_use]
-    pub fn reorged_out_tx(
-        &self,
-        tx: &Transaction,
-        txid: Txid,
-        time: u64,
-        owns: &dyn Fn(&PubkeyHash) -> bool,
-    ) -> Option<WalletTx> {
-        let credits = credits(tx, txid, owns);
-        let place = self.status(&txid).unwrap_or(TxStatus::Sent);
-        (!credits.is_empty()).then(|| WalletTx {
-            seen: time,
-            ..WalletTx::new(tx, txid, place, credits, self.debits(tx))
-        })
     }
 
     /// Returns the status of a wallet transaction.

@@ -170,6 +170,7 @@ fn regression_seeds_converge() {
 }
 
 #[test]
+#[ignore = "`make test-long` runs it"]
 fn two_hundred_hosts_converge_long_variant() {
     let world = run(7, Some(200));
     assert_eq!(world.hosts.len(), 200);
