@@ -24,7 +24,7 @@ COPY src/pages/Cargo.toml src/pages/
 COPY src/lab/Cargo.toml src/lab/
 COPY src/playground/Cargo.toml src/playground/
 COPY fuzz/Cargo.toml fuzz/
-COPY tests/oracle/Cargo.toml tests/oracle/
+COPY tests/support/Cargo.toml tests/support/
 COPY deploy/rocksdb deploy/
 RUN mkdir benches && for crate in src src/*/; do echo '//! Empty.' > "$crate/lib.rs"; done \
     && printf '%s\n' '//! Empty.' 'fn main() {}' | tee src/main.rs src/node/build.rs > build.rs \

@@ -9,18 +9,18 @@ IS_ON_PATH := $(filter $(CARGO_BIN),$(subst :, ,$(PATH)))
 # deploy/setup installs its pinned tools here.
 TOOLS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/quarry/tools
 export PATH := $(TOOLS)/bin:$(CARGO_BIN):$(PATH)
-# tests/clients is a separate workspace. It shares this directory, and finds the binary there.
+# tests/clients and tests/oracle are separate workspaces, which share this directory.
 export CARGO_TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 export CMAKE_TOOLCHAIN_FILE := $(CURDIR)/tests/oracle/kernel.cmake
 
 # Links the cached unity build of RocksDB, and builds it first if necessary.
 CARGO := deploy/rocksdb --run cargo
 CLIENTS := --manifest-path tests/clients/Cargo.toml
-# Every test task has the same configuration and features, so that all share one build of the library.
-TEST_PROFILE := --release --locked --config tests/checks.toml
-TEST_BUILD := $(TEST_PROFILE) --features quarry/rule-switches
+ORACLE := --manifest-path tests/oracle/Cargo.toml
+# Every test task has the same configuration and the shipped features, so that all share one build of the library.
+TEST_BUILD := --release --locked --config tests/checks.toml
 # The same for the package quarry-$(1) alone.
-only = $(TEST_PROFILE) -p quarry-$(1) $(if $(filter core sim pages playground,$(1)),,--features quarry-node/rule-switches)
+only = $(TEST_BUILD) -p quarry-$(1)
 NEXTEST := $(CARGO) nextest run $(TEST_BUILD)
 BUILD_BINARY := $(CARGO) build $(TEST_BUILD) --bin quarry
 TEST_CLIENTS = cargo nextest run --release --locked $(CLIENTS) --success-output immediate
@@ -63,14 +63,14 @@ check: lint test-pages test-unit ## Check the formatting, and run the linters an
 test: ## Run the tests; ARGS="reorg" selects tests by name (tests/README.md)
 	@deploy/setup tests browser node peer
 	$(TEST_PAGES)
-	$(NEXTEST) --workspace --exclude quarry-oracle --tests $(if $(ARGS),--no-tests warn) $(ARGS)
+	$(NEXTEST) --workspace --tests $(if $(ARGS),--no-tests warn) $(ARGS)
 	@grep -ho 'SKIPPED: [^<]*' target/nextest/default/junit.xml | sort -u
 	$(TEST_CLIENTS) $(if $(ARGS),--no-tests warn) $(ARGS)
 	$(TEST_PEER)
 	$(TEST_BROWSER)
 
 # These suites are the tasks test-NAME. Each other suite is a test program of quarry or of quarry-node.
-TASK_SUITES := unit pages browser peer python clients oracle fuzz
+TASK_SUITES := unit pages browser peer python clients oracle fuzz sim
 PROGRAM_SUITES := $(patsubst tests/%.rs,%,$(subst /main.rs,.rs,$(wildcard tests/*.rs tests/*/main.rs)))
 SUITES := $(TASK_SUITES) $(PROGRAM_SUITES)
 # SUITE is a regular expression for whole names, such as cli or '(cli|lab)'.
@@ -88,6 +88,10 @@ endif
 test-unit:
 	@deploy/setup tests
 	$(if $(CRATE),$(if $(filter core sim pages playground,$(CRATE)),cargo,$(CARGO)) nextest run $(call only,$(CRATE)),$(NEXTEST)) --lib $(ARGS)
+
+test-sim:
+	@deploy/setup tests
+	$(NEXTEST) --lib -E 'test(network::sync::tests::)' $(ARGS)
 
 test-pages:
 	@deploy/setup node
@@ -116,7 +120,7 @@ test-clients:
 
 test-oracle:
 	@deploy/setup tests oracle
-	$(CARGO) nextest run $(call only,oracle) $(ARGS)
+	QUARRY_TEST_LIMITS=small $(CARGO) nextest run --release --locked $(ORACLE) $(ARGS)
 
 test-fuzz:
 	@deploy/setup tests
@@ -124,7 +128,7 @@ test-fuzz:
 
 test-long: #- Run the long variants of the tests in `make test`
 	@deploy/setup tests browsers
-	QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --ignore-default-filter _long_variant networks_converge _for_a_year
+	QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --run-ignored all _long_variant networks_converge _for_a_year
 	$(BROWSER_PYTHON) -m pytest tests/browser -m long
 
 test-electrum: #- Run Electrum and ElectrumX against a node, with the recipe of docs/development.md
@@ -161,7 +165,7 @@ test-all: ## Run `make test` and all other suites, the calibration, the check fo
 
 test-containers: dist #- Test the image alone and under Compose, the Helm chart and the Debian package; needs Docker
 	@deploy/setup tests kubernetes
-	$(NEXTEST) --ignore-default-filter --no-capture --test containers $(ARGS)
+	$(NEXTEST) --run-ignored all --no-capture --test containers $(ARGS)
 
 compat: ## Check the interface, stored data and Rust API of every release (docs/compatibility.md)
 	@deploy/setup tests
@@ -169,13 +173,13 @@ compat: ## Check the interface, stored data and Rust API of every release (docs/
 
 oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
 	@deploy/setup oracle
-	$(CARGO) run $(call only,oracle) --bin oracle -- --blocks $(or $(BLOCKS),100000) \
+	QUARRY_TEST_LIMITS=small $(CARGO) run --release --locked $(ORACLE) --bin oracle -- --blocks $(or $(BLOCKS),100000) \
 	  --transactions $(or $(TRANSACTIONS),0) --seed $(or $(SEED),1) --jobs $(or $(JOBS),$(shell nproc 2> /dev/null || getconf _NPROCESSORS_ONLN))
 
 sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (1)
 	@deploy/setup tests
 	QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
-	  $(CARGO) test $(TEST_BUILD) --lib --test sim -- --nocapture _converge _for_a_year
+	  $(CARGO) test $(TEST_BUILD) --lib -- --include-ignored --nocapture _converge _for_a_year
 
 calibrate: ## Check the symmetry, intervals and theories of results, in CASES (320) random scenarios from seed FIRST (1)
 	@deploy/setup tests
@@ -242,7 +246,7 @@ bench: ## Measure startup: time to RPC and to the first mined block, and memory
 
 bench-import: #- Time block file imports against Bitcoin Core's kernel and QUARRY_BITCOIND; QUARRY_BENCH="payments empty" selects parts
 	@deploy/setup oracle
-	$(CARGO) build --release --locked -p quarry-oracle --bin kernel_import
+	$(CARGO) build --release --locked $(ORACLE) --bin kernel_import
 	QUARRY_KERNEL_IMPORT="$(CARGO_TARGET_DIR)/release/kernel_import" $(CARGO) bench --profile release --locked --bench import
 
 bench-propagation: #- Measure block propagation through ten nodes; QUARRY_BENCH_BLOCKS (20)
@@ -372,12 +376,14 @@ format: #- Check formatting with rustfmt
 	@deploy/setup checks
 	cargo fmt --check --all
 	cargo fmt --check $(CLIENTS)
+	cargo fmt --check $(ORACLE)
 	.ci/rustfmt-skips
 
 # Clippy links nothing, so an override replaces the build script that compiles Bitcoin Core's kernel.
 clippy: #- Run Clippy; warnings are errors
 	@deploy/setup checks
-	$(CARGO) clippy $(TEST_BUILD) --workspace --all-targets --features quarry-fuzz/libfuzzer \
+	$(CARGO) clippy $(TEST_BUILD) --workspace --all-targets --all-features -- -D warnings
+	$(CARGO) clippy --release --locked --all-targets $(ORACLE) \
 	  --config "target.$$(rustc --print host-tuple).'libbitcoinkernel.a'.rustc-link-lib=[]" -- -D warnings
 	cargo clippy --release --locked --all-targets $(CLIENTS) -- -D warnings
 
@@ -385,7 +391,7 @@ doc: #- Build the API documentation; warnings are errors
 	@deploy/setup
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(TEST_BUILD) --no-deps --document-private-items
 
-DENY := $(foreach manifest,Cargo.toml tests/clients/Cargo.toml,\
+DENY := $(foreach manifest,Cargo.toml tests/clients/Cargo.toml tests/oracle/Cargo.toml,\
   cargo deny --manifest-path $(manifest) --workspace --all-features check --config .deny.toml CHECKS &&) true
 
 deny: #- Check dependencies for banned versions, licenses, sources and advisories (.deny.toml)

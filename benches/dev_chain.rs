@@ -3,13 +3,11 @@
 //! Measures each command from its start to its exit, and prints the median, minimum and maximum of
 //! several runs.
 
-#[path = "../tests/shared/harness/mod.rs"]
-mod harness;
-
 use std::process::Command;
 use std::time::Instant;
 
 use tempfile::TempDir;
+use test_support::harness;
 
 /// Number of measured runs of each command.
 const RUNS: usize = 9;

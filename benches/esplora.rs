@@ -3,17 +3,6 @@
 //! Each transaction pays the address and one of its own. The node starts on an imported chain
 //! without an index, so the first request also shows how long the index takes to build.
 
-#[allow(dead_code, reason = "other benches use the rest")]
-#[path = "shared/chain.rs"]
-mod chain;
-#[path = "shared/datadir.rs"]
-mod datadir;
-#[path = "../tests/shared/harness/mod.rs"]
-mod harness;
-#[allow(dead_code, reason = "other benches use the rest")]
-#[path = "shared/node.rs"]
-mod node;
-
 use std::time::{Duration, Instant};
 
 use quarry::consensus::ChainSpec;
@@ -21,6 +10,9 @@ use quarry::keys::Address;
 use quarry::primitives::{PubkeyHash, Script, hash160, sha256};
 use serde_json::Value;
 use tempfile::TempDir;
+use test_support::bench::chain;
+use test_support::bench::datadir;
+use test_support::bench::node;
 use ureq::Agent;
 
 const CHAIN: &str = "bench";

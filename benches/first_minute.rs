@@ -4,16 +4,12 @@
 //! until the first block is mined, and the memory of an idle node. Prints the median, minimum and
 //! maximum of several runs.
 
-#[path = "../tests/shared/harness/mod.rs"]
-mod harness;
-#[path = "shared/node.rs"]
-mod node;
-
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use harness::Process;
 use tempfile::TempDir;
+use test_support::bench::node;
+use test_support::harness::{self, Process};
 
 const CHAIN: &str = "dev";
 /// Number of measured starts.

@@ -1,9 +1,6 @@
 //! Benchmark of the lab: `make bench-lab`. `QUARRY_BENCH` selects among the parts `start`, `large`,
 //! `largest`, `ring`, `latency` and `shares`; the default is all of them, which takes about 20 minutes.
 
-#[path = "../tests/shared/harness/mod.rs"]
-mod harness;
-
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::MetadataExt;
@@ -14,6 +11,7 @@ use std::{env, fs};
 
 use serde_json::Value;
 use tempfile::TempDir;
+use test_support::harness;
 
 /// The 99.5th percentile of the standard normal distribution.
 const Z_99: f64 = 2.576;

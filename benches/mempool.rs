@@ -5,19 +5,6 @@
 //! `sendrawtransaction` calls to a node. The gossip part times messages of 256 transactions from
 //! decoding to the validation result. Client and node share the machine's cores.
 
-#[path = "shared/chain.rs"]
-mod chain;
-#[path = "shared/datadir.rs"]
-mod datadir;
-#[path = "../tests/shared/harness/mod.rs"]
-mod harness;
-#[allow(dead_code, reason = "other benches use the rest")]
-#[path = "shared/http.rs"]
-mod http;
-#[allow(dead_code, reason = "other benches use the rest")]
-#[path = "shared/node.rs"]
-mod node;
-
 use std::env;
 use std::sync::Mutex;
 use std::thread;
@@ -27,9 +14,12 @@ use quarry::chain::system_clock;
 use quarry::mempool::{self, MempoolHandle, MempoolTask, Policy, TxSource};
 use quarry::primitives::{CompactTarget, Encode, Transaction};
 use quarry::wire::{decode_transaction_batch, encode_transaction_batch};
+use test_support::bench::chain::{self, Chain, owner, pay, pay_all};
+use test_support::bench::datadir;
+use test_support::bench::http::{self, Client};
+use test_support::bench::node;
+use test_support::harness;
 
-use chain::{Chain, owner, pay, pay_all};
-use http::Client;
 use tempfile::TempDir;
 
 /// Name of the benchmark's chain.

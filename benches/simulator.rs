@@ -4,19 +4,16 @@
 //! scenario, building the topology and writing the report. `QUARRY_BENCH` selects parts, from
 //! `theory arrivals large scaling graph agreement`. The last one runs real nodes, for about 17 minutes.
 
-#[path = "../tests/shared/harness/mod.rs"]
-mod harness;
-
 use std::env;
 use std::fs;
 use std::process::Stdio;
 use std::time::Duration;
 
-use harness::Process;
 use quarry_sim::model::random::Random;
 use quarry_sim::model::topology::Topology;
 use serde_json::Value;
 use tempfile::TempDir;
+use test_support::harness::{self, Process};
 
 const TIME_LIMIT: Duration = Duration::from_secs(1_800);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

@@ -257,7 +257,7 @@ fn lower_crates_log_only_with_a_released_target() {
 }
 
 #[test]
-fn simulator_lab_and_explorer_have_no_import_cycle() {
+fn command_line_simulator_lab_and_explorer_have_no_import_cycle() {
     // A subdirectory of the explorer counts as one file.
     let node = |file: &str| match file.strip_prefix("node/") {
         Some(rest) => layer_of(rest),
@@ -265,7 +265,7 @@ fn simulator_lab_and_explorer_have_no_import_cycle() {
     };
     let mut left: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for (file, imports) in imports() {
-        if ["sim/", "lab/", "node/explorer"]
+        if ["cli/", "sim/", "lab/", "node/explorer"]
             .iter()
             .any(|it| file.starts_with(it))
         {
@@ -431,6 +431,20 @@ fn only_the_os_module_differs_between_linux_and_macos() {
             !is_specific || layer_of(&module_of(&path)) == "core/os",
             "{}",
             path.display()
+        );
+    }
+}
+
+/// To update the oracle, copy `Cargo.lock` to `tests/oracle`, and run `cargo fetch` there.
+#[test]
+fn oracle_tests_the_shipped_versions_of_dependencies() {
+    let [shipped, oracle] = ["Cargo.lock", "tests/oracle/Cargo.lock"]
+        .map(|path| fs::read_to_string(root().join(path)).unwrap());
+    for package in oracle.split("[[package]]\n").skip(1) {
+        let lines: Vec<_> = package.lines().take(2).collect();
+        assert!(
+            !shipped.contains(lines[0]) || shipped.contains(&lines.join("\n")),
+            "{lines:?}"
         );
     }
 }

@@ -1,13 +1,10 @@
 //! Deployment tests. Most need Docker and take minutes, so `make test` runs only those in
 //! `without_docker`, and `make test-all` runs all. The scripts in `tests/containers` do the work.
 
-#[path = "shared/harness/mod.rs"]
-mod harness;
-
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use harness::Process;
+use test_support::harness::{self, Process};
 
 /// Exit status of a script that cannot run on this machine. It prints `SKIPPED:` and the reason.
 const SKIPPED: i32 = 77;
@@ -43,6 +40,7 @@ fn run_script(path: &str) {
 ///
 /// Covers scenario P17.
 #[test]
+#[ignore = "`make test-containers` runs it"]
 fn five_containers_converge_after_partitions_restarts_and_a_pause() {
     run_script("tests/containers/network.sh");
 }
@@ -50,36 +48,42 @@ fn five_containers_converge_after_partitions_restarts_and_a_pause() {
 /// Runs five nodes and the lab under Compose. The lab partitions them, so that the chain forks, and
 /// heals them, so that one side reorganizes.
 #[test]
+#[ignore = "`make test-containers` runs it"]
 fn attached_lab_partitions_and_heals_five_containers() {
     run_script("tests/containers/lab.sh");
 }
 
 /// Uses plain Compose to scale a young network, add other containers, and kill the lab.
 #[test]
+#[ignore = "`make test-containers` runs it"]
 fn compose_network_keeps_its_chain_and_stays_open() {
     run_script("tests/containers/open.sh");
 }
 
 /// Runs the `docker run` command that docs/containers.md gives to users of macOS and Windows.
 #[test]
+#[ignore = "`make test-containers` runs it"]
 fn documented_docker_run_serves_the_whole_lab() {
     run_script("tests/containers/desktop.sh");
 }
 
 /// Installs the Helm chart on a cluster that the script creates.
 #[test]
+#[ignore = "`make test-containers` runs it"]
 fn helm_chart_runs_a_mining_network() {
     run_script("tests/containers/kubernetes.sh");
 }
 
 /// Needs the output of `make dist`.
 #[test]
+#[ignore = "`make test-containers` runs it"]
 fn debian_package_installs_and_mines_in_a_bare_container() {
     run_script("tests/containers/package.sh");
 }
 
 /// Needs the output of `make dist`.
 #[test]
+#[ignore = "`make test-containers` runs it"]
 fn service_runs_under_systemd_with_a_backup_an_upgrade_and_a_removal() {
     run_script("tests/containers/systemd.sh");
 }

@@ -3,9 +3,6 @@
 //! table. Also checks the manual's generated tables and links, and that tests start their processes
 //! through the harness.
 
-#[path = "shared/harness/mod.rs"]
-mod harness;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
@@ -15,6 +12,7 @@ use quarry::keys::ScriptSigError;
 use quarry::primitives::{
     Amount, AmountError, CompactTarget, MerkleRoot, OutPoint, PubkeyHash, TargetError,
 };
+use test_support::harness;
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -210,10 +208,10 @@ fn only_the_harness_locates_the_binary_and_spawns_processes() {
     let expected = [
         // The oracle is a program, which runs copies of itself as workers.
         "tests/oracle/src/run.rs",
-        "tests/shared/harness/command.rs",
-        "tests/shared/harness/process.rs",
+        "tests/support/src/harness/command.rs",
+        "tests/support/src/harness/process.rs",
     ];
-    let hint = "start processes with tests/shared/harness, as in docs/dev/testing.md";
+    let hint = "start processes with test_support::harness, as in docs/dev/testing.md";
     assert_eq!(BTreeSet::from_iter(relative), expected.into(), "{hint}");
 }
 

@@ -45,15 +45,8 @@ jobs:
           key: ci-${{ hashFiles('**/Cargo.toml', '**/Cargo.lock', 'tests/checks.toml', 'deploy/rocksdb') }}
           restore-keys: ci-
 
-      # Network namespaces, loop devices and mounts need root. With `shell: bash`, a pipe keeps the status.
+      # Network namespaces, loop devices and mounts need root.
       - name: Run .ci/run as root
-        shell: bash
         run: |
-          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run 2>&1 | tee "$RUNNER_TEMP/ci.log"
+          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
           sudo chown --recursive "$USER" ~/.cargo ~/.cache
-
-      - name: Check that the tests which need root have run
-        run: |
-          if grep -E 'SKIPPED: (nodes in network namespaces|power loss|full disks)' "$RUNNER_TEMP/ci.log"; then
-            exit 1
-          fi

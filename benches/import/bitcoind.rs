@@ -7,9 +7,9 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_support::bench::node;
+use test_support::harness::{self, Process, children_cpu};
 
-use crate::harness::{self, Process, children_cpu};
-use crate::node;
 use crate::run::{Cost, peak_mib};
 
 /// Regtest checks the whole block index and the mempool after every block by default.

@@ -18,11 +18,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use tempfile::TempDir;
+use test_support::bench::node;
+use test_support::harness::{self, process_cpu};
 
 use crate::files::Files;
-use crate::harness::{self, process_cpu};
+use crate::median;
 use crate::run::{Cost, Importer, TIME_LIMIT, disk_reads, peak_mib, thread_cpu};
-use crate::{median, node};
 
 /// UTXO set sizes, in coins.
 const SIZES: [usize; 3] = [100_000, 1_000_000, 10_000_000];

@@ -13,8 +13,7 @@ use quarry::primitives::{
     Amount, Block, BlockHash, Encode, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction,
     TxIn, TxOut, Txid, sha256,
 };
-
-use crate::block;
+use test_support::block;
 
 /// Part of each file name. Increment it when the generated content changes, to invalidate cached
 /// files.

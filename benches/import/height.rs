@@ -7,8 +7,7 @@ use quarry::chain::{ChainOptions, open};
 use quarry::consensus::ChainSpec;
 use quarry::primitives::{Block, BlockHash, PubkeyHash, Script, TxOut};
 use tempfile::TempDir;
-
-use crate::block;
+use test_support::block;
 
 /// Heights at which the cost is measured.
 const HEIGHTS: [u32; 3] = [1_000, 50_000, 200_000];

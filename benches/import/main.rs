@@ -15,15 +15,10 @@
 //! - `QUARRY_BITCOIND`: Bitcoin Core's `bitcoind`, to compare imports and syncs with.
 
 mod bitcoind;
-mod block;
 mod coins;
 mod disk;
 mod files;
-#[path = "../../tests/shared/harness/mod.rs"]
-mod harness;
 mod height;
-#[path = "../shared/node.rs"]
-mod node;
 mod run;
 mod sync;
 
@@ -34,6 +29,7 @@ use files::Files;
 use run::{Cost, Importer};
 use sync::{Hints, Source};
 use tempfile::TempDir;
+use test_support::harness;
 
 /// Default number of runs per importer and file.
 const RUNS: usize = 5;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use crate::harness::{self, Process, children_cpu, process_cpu};
+use test_support::harness::{self, Process, children_cpu, process_cpu};
 
 /// Time limit for an import or a compaction. It is far above what the largest file needs.
 pub const TIME_LIMIT: Duration = Duration::from_secs(24 * 3_600);

@@ -10,10 +10,10 @@ use std::time::Instant;
 use quarry::consensus::ChainSpec;
 use quarry::storage::Store;
 use tempfile::TempDir;
+use test_support::bench::node;
+use test_support::harness::{Process, children_cpu, process_cpu};
 
 use crate::bitcoind::Bitcoind;
-use crate::harness::{Process, children_cpu, process_cpu};
-use crate::node;
 use crate::run::{Cost, Importer, peak_mib};
 
 const CHAIN: &str = "regtest";

@@ -15,12 +15,7 @@ use std::{
 };
 
 use quarry::{consensus::ChainSpec, mempool::TxSource, network::PeerInfo, primitives::Transaction};
-
-#[allow(dead_code, reason = "the tests use the rest")]
-#[path = "../../tests/network/node.rs"]
-mod node;
-
-use node::{Node, agree, pay, spec, to_us};
+use test_support::node::{Node, agree, pay, spec, to_us};
 
 const NODES: usize = 5;
 /// Interval between batches of transactions; each batch goes to the next node.

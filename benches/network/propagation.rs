@@ -19,17 +19,11 @@ use quarry::{
     mempool::TxSource,
     primitives::{Encode, Transaction},
 };
+use test_support::harness;
+use test_support::namespace;
+use test_support::node::{self, Node, OwnCoin, agree, all_hold, pay, spec};
 
 mod full_block_gossip;
-#[path = "../../tests/shared/harness/mod.rs"]
-mod harness;
-#[path = "../../tests/network/namespace.rs"]
-mod namespace;
-#[allow(dead_code, reason = "the tests use the rest")]
-#[path = "../../tests/network/node.rs"]
-mod node;
-
-use node::{Node, OwnCoin, agree, all_hold, pay, spec};
 
 const NODES: usize = 10;
 /// Transactions per block. At about 192 bytes each, they fill it.

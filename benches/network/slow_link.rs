@@ -8,22 +8,16 @@
 //!   part in their name, as in `QUARRY_BENCH="pair-1mbit-2s triangle 10mbit"`.
 //! - `QUARRY_BEFORE`: an older `quarry` binary, which is measured first.
 
-#[path = "../../tests/shared/harness/mod.rs"]
-mod harness;
-#[allow(dead_code, reason = "other benches use the rest")]
-#[path = "../shared/node.rs"]
-mod node;
-#[path = "../../tests/shared/shaped_network.rs"]
-mod shaped_network;
-
 use std::env;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
 use quarry::rpc::Client;
-use shaped_network::{FLAGS, Link, Network, Traffic};
 use tempfile::TempDir;
+use test_support::bench::node;
+use test_support::harness;
+use test_support::shaped_network::{FLAGS, Link, Network, Traffic};
 
 const CHAIN: &str = "regtest";
 const BLOCK_BYTES: u64 = 480_000;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::http::Client;
+use test_support::bench::http::Client;
 
 /// Total requests per second, across all kinds.
 const RATE: u32 = 200;

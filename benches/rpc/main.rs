@@ -6,19 +6,7 @@
 //! queueing behind slow responses. Meanwhile the node mines on one thread and receives two blocks
 //! per second, each with 2,000 transactions that it has not seen.
 
-#[allow(dead_code, reason = "other benches use the rest")]
-#[path = "../shared/chain.rs"]
-mod chain;
-#[path = "../shared/datadir.rs"]
-mod datadir;
-#[path = "../../tests/shared/harness/mod.rs"]
-mod harness;
-#[path = "../shared/http.rs"]
-mod http;
 mod load;
-#[allow(dead_code, reason = "other benches use the rest")]
-#[path = "../shared/node.rs"]
-mod node;
 mod prepare;
 
 use std::env;
@@ -27,9 +15,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use http::{Client, request};
 use prepare::{CHAIN, Prepared};
 use tempfile::TempDir;
+use test_support::bench::http::{Client, request};
+use test_support::bench::node;
+use test_support::harness;
 
 /// Interval between blocks submitted to the node.
 const BLOCK_EVERY: Duration = Duration::from_millis(500);

@@ -8,10 +8,10 @@ use quarry::keys::Address;
 use quarry::primitives::{CompactTarget, Encode, PubkeyHash};
 use quarry::wallet::Wallet;
 use tempfile::TempDir;
+use test_support::bench::chain::{self, Chain, owner};
+use test_support::bench::datadir;
+use test_support::bench::http::request;
 
-use super::chain::{self, Chain, owner};
-use super::datadir;
-use super::http::request;
 use super::load::Kind;
 
 /// Name of the benchmark's chain.

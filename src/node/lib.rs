@@ -17,6 +17,11 @@ pub mod wallet;
 pub mod wallet_service;
 pub mod wire;
 
-/// Whether this is a build for any of the test suites. It moves data from memory to disk far sooner
-/// than a release, so that the short chains of all tests take that path.
-const IS_FOR_TESTS: bool = cfg!(any(test, feature = "rule-switches"));
+/// Chooses the value of a limit. The `small` ones move data from memory to disk far sooner, so that
+/// short chains take that path. Unit tests have them, and other tests set `QUARRY_TEST_LIMITS=small`.
+fn limit<T>(shipped: T, small: T) -> T {
+    static IS_SMALL: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| {
+        cfg!(test) || std::env::var("QUARRY_TEST_LIMITS").is_ok_and(|it| it == "small")
+    });
+    if *IS_SMALL { small } else { shipped }
+}

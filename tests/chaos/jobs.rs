@@ -14,10 +14,10 @@ use std::time::Instant;
 
 use serde_json::Value;
 use tempfile::TempDir;
+use test_support::harness::{self, Process, stdout_of};
+use test_support::kept_alive::KeptAlive;
 
 use crate::client::{number, text};
-use crate::harness::{self, Process, stdout_of};
-use crate::kept_alive::KeptAlive;
 use crate::{BINARY, JOBS, setting, variable};
 
 const COUNT: (&str, u64) = ("QUARRY_CHAOS_COUNT", 15);

@@ -15,17 +15,12 @@
 
 mod client;
 mod convergence;
-#[path = "../shared/harness/mod.rs"]
-mod harness;
 mod health;
 mod jobs;
-#[path = "../shared/kept_alive.rs"]
-mod kept_alive;
 mod layout;
 mod mempools;
 mod observer;
 mod plan;
-mod rng;
 mod script;
 mod shell;
 mod step;
@@ -37,6 +32,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Instant;
 
+use test_support::harness;
 use walk::{Counts, Options, Outcome};
 
 /// Environment variables, with the defaults of the short run.
@@ -108,6 +104,7 @@ fn network_walk_converges_without_polls_or_penalties() {
 fn payments_arrive_exactly_once_with_fixed_seeds() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/payments/walk.py");
     let mut walk = harness::command("python3");
+    walk.envs([harness::SMALL_LIMITS]);
     let summary = harness::stdout_of(walk.args(["-B", script, "--quarry", harness::binary()]));
     println!("{summary}");
 }

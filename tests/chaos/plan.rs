@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use test_support::rng::Rng;
+
 use crate::layout::Layout;
-use crate::rng::Rng;
 use crate::step::{Pace, Removal, Shape, Step};
 use crate::topology::{Graph, Link, NodeId, Peering, Topology};
 

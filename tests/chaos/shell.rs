@@ -8,8 +8,8 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
+use test_support::harness::{self, Process};
 
-use crate::harness::{self, Process};
 use crate::script::PRELUDE;
 
 /// Time limit for one command line. Most take well under a second.
@@ -33,6 +33,7 @@ impl Shell {
         let errors = dir.join("commands.log");
         let mut command = harness::command("bash");
         command
+            .envs([harness::SMALL_LIMITS])
             .envs(log_filter.map(|filter| ("QUARRY_LOG_LEVEL", filter)))
             .env("Q", binary)
             .env("D", dir)

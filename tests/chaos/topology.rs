@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use crate::rng::Rng;
+use test_support::rng::Rng;
 
 /// A node's number, starting at 1.
 pub type NodeId = usize;

@@ -1,7 +1,7 @@
 //! Invalid input produces an error that names the value and the remedy, and changes nothing. The
 //! exit code is 2 for a usage error and 1 for any other failure.
 
-use super::support::DataDir;
+use test_support::cli::DataDir;
 
 /// A valid `regtest` address, which other networks must reject.
 const OF_REGTEST: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";

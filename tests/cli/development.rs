@@ -5,8 +5,7 @@ use std::net::TcpListener;
 use std::ops::Deref;
 
 use serde_json::{Value, json};
-
-use super::support::{DataDir, FREE_PORTS, wait_until};
+use test_support::cli::{DataDir, FREE_PORTS, wait_until};
 
 /// An address that no wallet in these tests owns.
 pub const RECIPIENT: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";

@@ -7,9 +7,8 @@ use std::os::unix::fs::PermissionsExt;
 use quarry::consensus::ChainSpec;
 use quarry::storage::Store;
 use serde_json::Value;
-
-use super::harness;
-use super::support::DataDir;
+use test_support::cli::DataDir;
+use test_support::harness;
 
 pub fn text(value: &Value) -> String {
     value.as_str().expect("a string").to_owned()

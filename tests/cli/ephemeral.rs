@@ -3,10 +3,10 @@
 use std::fs;
 
 use serde_json::Value;
+use test_support::cli::{FREE_PORTS, wait_until};
+use test_support::harness::has_exited;
 
 use super::development::{RECIPIENT, Regtest};
-use super::harness::has_exited;
-use super::support::{FREE_PORTS, wait_until};
 
 const LOG: &str = "regtest.ephemeral/regtest/node.log";
 const KEPT_LOG: &str = "regtest.ephemeral.log";

@@ -3,8 +3,7 @@
 use std::fs;
 
 use quarry::consensus::ChainSpec;
-
-use super::support::{DataDir, FREE_PORTS, Node, Run, wait_until};
+use test_support::cli::{DataDir, FREE_PORTS, Node, Run, wait_until};
 
 /// A data directory whose default network has trivial proof of work. `variant` changes its ID.
 fn with_network(name: &str, variant: u32) -> DataDir {

@@ -8,11 +8,7 @@ mod development;
 mod doctor;
 #[cfg(target_os = "linux")]
 mod ephemeral;
-#[path = "../shared/harness/mod.rs"]
-mod harness;
 mod join;
-#[path = "../shared/kept_alive.rs"]
-mod kept_alive;
 mod network;
 mod ordinary_input;
 #[cfg(target_os = "linux")]
@@ -34,11 +30,7 @@ mod send;
 #[cfg(target_os = "linux")]
 mod service;
 mod shell;
-#[cfg(target_os = "linux")]
-#[path = "../shared/skipped.rs"]
-mod skipped;
 mod snapshots;
-mod support;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod walk_through;

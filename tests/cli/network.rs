@@ -4,8 +4,7 @@
 use std::path::PathBuf;
 
 use serde_json::Value;
-
-use super::support::{DataDir, Node, wait_until};
+use test_support::cli::{DataDir, Node, wait_until};
 
 struct Network {
     datadir: DataDir,

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::support::DataDir;
+use test_support::cli::DataDir;
 
 const ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 const PHRASE: &str = "legal winner thank year wave sausage worth useful legal winner thank yellow";

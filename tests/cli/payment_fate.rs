@@ -4,8 +4,7 @@
 use std::fs;
 
 use serde_json::{Value, json};
-
-use super::support::{DataDir, Node, Run, wait_until};
+use test_support::cli::{DataDir, Node, Run, wait_until};
 
 const NOBODY: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
@@ -293,6 +292,7 @@ fn send_waits_for_the_download() {
 }
 
 #[test]
+#[ignore = "`make test-long` runs it"]
 fn send_gives_up_on_a_stalled_download_long_variant() {
     let (datadir, _node, _) = node_that_is_behind();
     run(&datadir, &pay("1")).fails(1, &["nothing was sent", "stalled"]);

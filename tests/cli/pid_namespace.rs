@@ -5,10 +5,9 @@ use std::fs::{self, File};
 use std::process::Command;
 
 use rustix::fs::{FlockOperation, fcntl_lock};
-
-use super::harness::{self, output_of};
-use super::skipped::skipped;
-use super::support::DataDir;
+use test_support::cli::DataDir;
+use test_support::harness::skipped;
+use test_support::harness::{self, output_of};
 
 /// Returns a command that runs `program` in a new PID namespace.
 fn in_pid_namespace(program: &str) -> Command {

@@ -3,10 +3,10 @@
 use std::fs;
 
 use serde_json::json;
+use test_support::cli::{DataDir, FREE_PORTS, wait_until};
+use test_support::harness::skipped;
 
 use super::development::RECIPIENT;
-use super::skipped::skipped;
-use super::support::{DataDir, FREE_PORTS, wait_until};
 
 /// The kubelet sets this variable in every container. The node never connects to its value.
 const POD: &str = "KUBERNETES_SERVICE_HOST";

@@ -5,8 +5,8 @@ use std::fs::{self, File};
 use std::net::TcpListener;
 use std::ops::Deref;
 
-use super::harness::{has_exited, process_state};
-use super::support::{DataDir, Node, wait_until};
+use test_support::cli::{DataDir, Node, wait_until};
+use test_support::harness::{has_exited, process_state};
 
 /// A command that runs until it is stopped.
 struct Service {

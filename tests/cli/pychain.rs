@@ -1,8 +1,7 @@
 //! The walk-through of pychain, the teaching chain that Quarry re-creates, typed as in its README.
 
 use serde_json::{Value, json};
-
-use super::support::{DataDir, wait_until};
+use test_support::cli::{DataDir, wait_until};
 
 fn keys(object: &Value) -> Vec<&String> {
     object.as_object().unwrap().keys().collect()

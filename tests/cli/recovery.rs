@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use serde_json::Value;
+use test_support::cli::{DataDir, Run};
+use test_support::harness::{self, Process};
 
 use super::doctor::{advice, follow_advice, run_suggested, text};
-use super::harness::{self, Process};
-use super::support::{DataDir, Run};
 
 /// Approximate length of the test chain.
 const BLOCKS: u32 = 40;

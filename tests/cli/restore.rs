@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use serde_json::{Value, json};
+use test_support::cli::{FREE_PORTS, wait_until};
+use test_support::kept_alive::KeptAlive;
 
 use super::development::{RECIPIENT, Regtest};
-use super::kept_alive::KeptAlive;
-use super::support::{FREE_PORTS, wait_until};
 
 /// Starts a node with 101 blocks, and saves `base`.
 fn with_snapshot(flags: &[&str]) -> Regtest {

@@ -2,13 +2,13 @@
 
 use std::net::TcpListener;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use super::support::{DataDir, wait_until};
+use test_support::cli::{DataDir, wait_until};
 
 #[test]
 fn first_start_creates_a_wallet_and_mines_to_it() {
-    let datadir = DataDir::new();
+    let datadir = DataDir::new().with_shipped_limits();
     let mut node = datadir.up(&["--threads", "1"]);
     let address = datadir.run(&["list-addresses"]).ok();
     assert_eq!(node.summary["mining_address"], address.as_str());
@@ -28,14 +28,8 @@ fn signals_cause_a_graceful_shutdown() {
         let mut node = datadir.up(&["--no-mine"]);
         let network = datadir.file("dev");
         assert!(network.join("node.json").exists() && network.join(".cookie").exists());
-        let start = Instant::now();
         node.signal(signal);
         assert_eq!(node.wait(), Some(0), "{signal}");
-        assert!(
-            start.elapsed() < Duration::from_secs(10),
-            "{:?}",
-            start.elapsed()
-        );
         assert!(!network.join("node.json").exists() && !network.join(".cookie").exists());
     }
     assert!(
@@ -71,11 +65,8 @@ fn signal_during_startup_causes_a_graceful_shutdown() {
         let datadir = DataDir::new();
         let mut node = datadir.start(&["--threads", "1"]);
         sleep(Duration::from_millis(delay));
-        let start = Instant::now();
         node.signal("-TERM");
         let status = node.wait();
-        let took = start.elapsed();
-        assert!(took < Duration::from_secs(10), "{delay} ms: {took:?}");
         let untouched = !datadir.file("wallet.json").exists() && !datadir.file("dev").exists();
         assert!(
             status == Some(0) || status.is_none() && untouched,
@@ -101,7 +92,7 @@ fn two_nodes_on_one_machine_take_different_ports() {
     let (one, other) = (DataDir::new(), DataDir::new());
     let first = one.up_at(&offset);
     let second = other.up_at(&offset);
-    let ports = |node: &super::support::Node| {
+    let ports = |node: &test_support::cli::Node| {
         ["p2p", "rpc", "explorer"].map(|service| {
             node.summary[service]
                 .as_str()

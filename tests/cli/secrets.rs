@@ -5,8 +5,7 @@ use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 
 use quarry::wallet::{KdfParams, Wallet};
-
-use super::support::DataDir;
+use test_support::cli::DataDir;
 
 const PASSPHRASE: &str = "correct horse battery staple";
 const NEXT_PASSPHRASE: &str = "nobody knows this one either";

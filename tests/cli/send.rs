@@ -1,6 +1,6 @@
 //! The `send` command.
 
-use super::support::{DataDir, Run};
+use test_support::cli::{DataDir, Run};
 
 /// Runs `send` to `to`, with further arguments separated by spaces.
 fn send(datadir: &DataDir, to: &str, more: &str) -> Run {

@@ -4,10 +4,9 @@ use std::fs;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::PubkeyHash;
-
-use super::harness::{has_exited, signal};
-use super::skipped::skipped;
-use super::support::{DataDir, FREE_PORTS, wait_until};
+use test_support::cli::{DataDir, FREE_PORTS, wait_until};
+use test_support::harness::skipped;
+use test_support::harness::{has_exited, signal};
 
 const ADDRESS: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::support::DataDir;
+use test_support::cli::DataDir;
 
 #[test]
 fn bash_completes_commands_and_flags() {

@@ -4,9 +4,9 @@ use std::fs;
 
 use quarry::rpc::Client;
 use serde_json::{Value, json};
+use test_support::cli::wait_until;
 
 use super::development::{RECIPIENT, Regtest};
-use super::support::wait_until;
 
 /// Starts a node with a spendable block reward and one payment in the mempool, and saves `base`.
 fn with_snapshot() -> Regtest {
@@ -186,7 +186,7 @@ fn snapshots_are_copies_on_a_file_system_without_hard_links() {
     datadir.run(&["mine", "102"]).ok();
     let up = format!(
         "LD_PRELOAD=\"$QUARRY_DATADIR/links.so\" \"$quarry\" up --detach {}",
-        super::support::FREE_PORTS.join(" ")
+        test_support::cli::FREE_PORTS.join(" ")
     );
     datadir.shell(&up).ok();
     move_on(&datadir);

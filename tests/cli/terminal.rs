@@ -4,7 +4,7 @@ use std::fs;
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::support::{DataDir, wait_until};
+use test_support::cli::{DataDir, wait_until};
 
 /// Shell command that runs a node. `timeout` ends it even if the test fails, and `env` restores the
 /// default SIGHUP disposition in case the tests run under `nohup`.

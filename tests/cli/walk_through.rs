@@ -1,7 +1,7 @@
 //! The README's walk-through, with and without a running node, and related everyday use.
 
-use super::support::DataDir;
 use serde_json::json;
+use test_support::cli::DataDir;
 
 fn is_hash(text: &str) -> bool {
     text.len() == 64 && text.bytes().all(|c| c.is_ascii_hexdigit())
@@ -26,7 +26,7 @@ fn pay_50_of_50(datadir: &DataDir, from: &str, to: &str) -> String {
 
 #[test]
 fn readme_walk_through_works_without_a_node() {
-    let datadir = DataDir::new();
+    let datadir = DataDir::new().with_shipped_limits();
     let (a, b) = (datadir.new_address(), datadir.new_address());
     assert_eq!(datadir.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
 
@@ -74,6 +74,7 @@ fn readme_walk_through_works_without_a_node() {
 #[test]
 fn readme_walk_through_works_with_a_node() {
     let (datadir, a, b) = DataDir::with_network();
+    let datadir = datadir.with_shipped_limits();
     let node = datadir.up(&["--no-mine"]);
     assert_eq!(datadir.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
     let c = datadir.new_address();

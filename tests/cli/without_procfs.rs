@@ -1,7 +1,7 @@
 //! What macOS needs instead of `/proc`, tested in a mount namespace that hides it.
 
-use super::skipped::skipped;
-use super::support::DataDir;
+use test_support::cli::DataDir;
+use test_support::harness::skipped;
 
 fn hidden(line: &str) -> String {
     format!("exec unshare --mount sh -c 'mount -t tmpfs none /proc && {line}'")

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use quarry::rpc::NodeFile;
 use serde_json::json;
+use test_support::harness::{TIMEOUT, holds_within};
 
 use crate::fake_clock::FakeClock;
 use crate::fixtures::wallet_template;
-use crate::harness::{TIMEOUT, holds_within};
 use crate::support::{DataDir, EXTERNAL_ADDRESS, Quarry, mine, tip};
 
 const DAY: i64 = 86_400;

@@ -8,8 +8,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use tempfile::TempDir;
+use test_support::harness::{holds_within, output_of};
 
-use crate::harness::{holds_within, output_of};
 use crate::support::{has_program, is_root, system};
 
 /// Size of the ext4 image: enough for the journal and a few test chains.

@@ -4,12 +4,12 @@
 use std::thread::sleep;
 use std::time::Duration;
 
+use test_support::harness::{TIMEOUT, text_of};
+use test_support::rng::Rng;
+
 use crate::disk::{self, SmallDisk};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
-use crate::harness::{TIMEOUT, text_of};
-use crate::support::{
-    DataDir, EXTERNAL_ADDRESS, Random, copy_dir, mine, setting, skipped, tip, watch_for,
-};
+use crate::support::{DataDir, EXTERNAL_ADDRESS, copy_dir, mine, setting, skipped, tip, watch_for};
 use crate::work::{Job, Workload};
 
 /// Default number of times the disk is filled; override with `QUARRY_TEST_FILLS`.
@@ -26,7 +26,7 @@ fn full_disk_exits_without_data_loss() {
     if let Some(why) = disk::unavailable() {
         return skipped("full disks", &why);
     }
-    let mut random = Random::new(setting("QUARRY_TEST_SEED", 0xf011));
+    let mut random = Rng::new(setting("QUARRY_TEST_SEED", 0xf011));
     let (mut nodes, mut wallets, mut imports) = (0, 0, 0);
     let fills = setting("QUARRY_TEST_FILLS", FILLS);
     let mut round = 0;
@@ -100,7 +100,7 @@ fn reindex_and_full_verify_check_free_space_first() {
 }
 
 /// Fills the disk under a running node. Returns whether the node hit the full disk.
-fn fill_during_node_run(disk: &SmallDisk, datadir: &DataDir, random: &mut Random) -> bool {
+fn fill_during_node_run(disk: &SmallDisk, datadir: &DataDir, random: &mut Rng) -> bool {
     copy_dir(&wallet_template().datadir.path, &datadir.path);
     let mut node = datadir.up(&[]);
     let job = if random.one_in(2) {
@@ -147,7 +147,7 @@ fn fill_during_node_run(disk: &SmallDisk, datadir: &DataDir, random: &mut Random
 }
 
 /// Runs wallet commands on a nearly full disk. Returns how many failed with `ENOSPC`.
-fn fill_during_wallet_updates(disk: &SmallDisk, datadir: &DataDir, random: &mut Random) -> u64 {
+fn fill_during_wallet_updates(disk: &SmallDisk, datadir: &DataDir, random: &mut Rng) -> u64 {
     copy_dir(&wallet_template().datadir.path, &datadir.path);
     let phrase = datadir.ok(&["wallet", "phrase"]);
     let mut listed = datadir.ok(&["list-addresses"]);
@@ -177,7 +177,7 @@ fn fill_during_wallet_updates(disk: &SmallDisk, datadir: &DataDir, random: &mut 
 }
 
 /// Fills the disk during a block import. Returns whether the import failed.
-fn fill_during_import(disk: &SmallDisk, datadir: &DataDir, random: &mut Random) -> bool {
+fn fill_during_import(disk: &SmallDisk, datadir: &DataDir, random: &mut Rng) -> bool {
     let file = old_chain().file.display().to_string();
     let mut import = datadir.start(&[], &["import-blocks", &file]);
     // Wait for the first write, when hundreds of blocks remain to be imported.

@@ -12,9 +12,9 @@ use quarry::os::files::unfinished;
 use quarry::primitives::Encode;
 use quarry::wallet::GAP_LIMIT;
 use tempfile::TempDir;
+use test_support::harness::{output_of, text_of};
 
 use crate::fixtures::{old_chain, wallet_template};
-use crate::harness::{output_of, text_of};
 use crate::support::{DataDir, EXTERNAL_ADDRESS, has_program, mine, setting, skipped, tip};
 
 /// The operating system's message for `EIO`, as both RocksDB and Rust print it.

@@ -8,14 +8,13 @@ use std::sync::atomic::AtomicBool;
 
 use quarry::chain::{self, ChainHandle, ChainOptions, SettableClock};
 use quarry::consensus::ChainSpec;
-use quarry::keys::{Address, SecretKey, sign_input};
+use quarry::keys::Address;
 use quarry::mempool::{self, MempoolHandle, Policy, TxSource};
 use quarry::miner::generate_blocking;
 use quarry::node::write_record;
-use quarry::primitives::{
-    Amount, Block, Encode, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut,
-};
+use quarry::primitives::{Block, Encode, PubkeyHash, Transaction};
 use tempfile::TempDir;
+use test_support::block::{OwnCoin, key, signed, to_us};
 
 use crate::support::DataDir;
 
@@ -96,8 +95,7 @@ pub fn wallet_template() -> &'static Template {
 }
 
 fn make_old_chain(datadir: &DataDir) -> Vec<Block> {
-    let key = SecretKey::from_bytes(&[7; 32]).expect("a key");
-    let owner = key.public_key().pubkey_hash();
+    let owner = key().public_key().pubkey_hash();
     with_chain(datadir, |chain, time| {
         let (pool, task) = mempool::spawn(chain.clone(), Policy::default(), time.clock())
             .expect("the mempool starts");
@@ -106,7 +104,7 @@ fn make_old_chain(datadir: &DataDir) -> Vec<Block> {
             time.set(OLD_TIME + 600 * u64::from(height));
             if height >= MATURE {
                 let spent = &blocks[(height - MATURE + 1) as usize];
-                pool.submit_blocking(spend_coinbase(spent, &key), TxSource::Local)
+                pool.submit_blocking(spend_coinbase(spent), TxSource::Local)
                     .expect("a spend of a mature coinbase is accepted");
             }
             mine(chain, Some(&pool), owner, 1, time);
@@ -123,30 +121,10 @@ fn make_old_chain(datadir: &DataDir) -> Vec<Block> {
 }
 
 /// Builds a transaction that splits a block's coinbase output in two.
-fn spend_coinbase(block: &Block, key: &SecretKey) -> Transaction {
-    let coinbase = &block.transactions[0];
-    let owner = key.public_key().pubkey_hash();
-    let output = |units| TxOut {
-        value: Amount::from_units(units).expect("an amount").into(),
-        script_pubkey: Script::p2pkh(&owner),
-    };
-    let mut tx = Transaction {
-        version: 1,
-        inputs: vec![TxIn {
-            previous_output: OutPoint {
-                txid: coinbase.txid(),
-                vout: 0,
-            },
-            script_sig: Script::default(),
-            sequence: SEQUENCE_FINAL,
-        }],
-        // The outputs are small because the subsidy halves several times in this chain. The rest is
-        // fee.
-        outputs: vec![output(10_000_000), output(20_000_000)],
-        lock_time: 0,
-    };
-    sign_input(&mut tx, 0, key);
-    tx
+fn spend_coinbase(block: &Block) -> Transaction {
+    let coin = OwnCoin::first_of(&block.transactions[0]);
+    // The outputs are small because the subsidy halves several times in this chain. The rest is fee.
+    signed(coin.outpoint, vec![to_us(10_000_000), to_us(20_000_000)])
 }
 
 fn mine(

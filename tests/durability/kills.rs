@@ -9,11 +9,12 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use quarry::rpc::NodeFile;
+use test_support::rng::Rng;
 
 use crate::coverage::{Coverage, Hit, Phase};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
 use crate::kills_wallet::WalletFixture;
-use crate::support::{DataDir, Quarry, Random, Tip, hash_at, setting, tip, watch_for};
+use crate::support::{DataDir, Quarry, Tip, hash_at, setting, tip, watch_for};
 use crate::work::{Job, Workload};
 
 /// Default number of kills; override with `QUARRY_TEST_KILLS`.
@@ -51,7 +52,7 @@ const MAX_IBD_WAL_BYTES: u64 = 500_000;
 #[test]
 fn random_kills_lose_no_acknowledged_write() {
     let kills = setting("QUARRY_TEST_KILLS", KILLS);
-    let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x5eed));
+    let mut random = Rng::new(setting("QUARRY_TEST_SEED", 0x5eed));
     let mut coverage = Coverage::default();
     let mut online = Online::new();
     let mut sync = InitialSync::sync();
@@ -87,7 +88,7 @@ fn random_kills_lose_no_acknowledged_write() {
 #[test]
 fn recovers_from_repeated_kills_during_recovery() {
     let rows = setting("QUARRY_TEST_KILLS", KILLS) / CONSECUTIVE_KILLS;
-    let mut random = Random::new(setting("QUARRY_TEST_SEED", 0xd02));
+    let mut random = Rng::new(setting("QUARRY_TEST_SEED", 0xd02));
     let datadir = DataDir::copy_of(&wallet_template().datadir.path);
     let (mut killed, mut longest, mut written) = (0, 0, 0);
     for _ in 0..rows.max(3) {
@@ -123,7 +124,7 @@ fn recovers_from_repeated_kills_during_recovery() {
 }
 
 /// With probability 1/2, kills one to three consecutive recoveries.
-pub fn kill_recoveries(datadir: &DataDir, random: &mut Random, coverage: &mut Coverage) {
+pub fn kill_recoveries(datadir: &DataDir, random: &mut Rng, coverage: &mut Coverage) {
     if random.one_in(2) {
         for _ in 0..=random.below(3) {
             let hit = kill_start(datadir, random);
@@ -133,7 +134,7 @@ pub fn kill_recoveries(datadir: &DataDir, random: &mut Random, coverage: &mut Co
 }
 
 /// Starts a node and kills it between opening its database and serving RPC.
-fn kill_start(datadir: &DataDir, random: &mut Random) -> Hit {
+fn kill_start(datadir: &DataDir, random: &mut Rng) -> Hit {
     let (open_id, files) = (datadir.open_id(), datadir.sst_files());
     let mut node = datadir.up(&[]);
     watch_for(Duration::from_secs(20), || {
@@ -173,7 +174,7 @@ impl Online {
         }
     }
 
-    fn kill(&mut self, phase: Phase, random: &mut Random, coverage: &mut Coverage) {
+    fn kill(&mut self, phase: Phase, random: &mut Rng, coverage: &mut Coverage) {
         if phase == Phase::StartUp {
             let hit = kill_start(&self.datadir, random);
             coverage.count(phase, hit);
@@ -189,7 +190,7 @@ impl Online {
         }
     }
 
-    fn kill_at_work(&mut self, phase: Phase, random: &mut Random, coverage: &mut Coverage) {
+    fn kill_at_work(&mut self, phase: Phase, random: &mut Rng, coverage: &mut Coverage) {
         let mut node = self.datadir.up(&[]);
         let client = node.client();
         if let Some(known) = &self.known {
@@ -280,7 +281,7 @@ impl InitialSync {
         }
     }
 
-    fn kill(&mut self, random: &mut Random, coverage: &mut Coverage) {
+    fn kill(&mut self, random: &mut Rng, coverage: &mut Coverage) {
         let mut process = match &self.peer {
             Some(peer) => self.datadir.up(&["--peer", &peer.address]),
             None => {

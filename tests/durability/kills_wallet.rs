@@ -5,12 +5,13 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use quarry::os::files::unfinished;
+use test_support::harness::output_of;
+use test_support::rng::Rng;
 
 use crate::coverage::{Coverage, Hit, Phase};
 use crate::fixtures::wallet_template;
-use crate::harness::output_of;
 use crate::kills::kill_recoveries;
-use crate::support::{DataDir, EXTERNAL_ADDRESS, Quarry, Random, watch_for};
+use crate::support::{DataDir, EXTERNAL_ADDRESS, Quarry, watch_for};
 
 /// Passphrase used while the wallet is encrypted.
 const PASSPHRASE: &str = "open sesame";
@@ -74,7 +75,7 @@ impl WalletFixture {
     }
 
     /// Kills a command that creates an address, or that sets or removes the passphrase.
-    pub fn kill_change(&mut self, random: &mut Random, coverage: &mut Coverage) {
+    pub fn kill_change(&mut self, random: &mut Rng, coverage: &mut Coverage) {
         let (words, duration): (&[&str], _) = match random.below(3) {
             0 if self.is_encrypted() => (&["wallet", "passphrase", "--remove"], LONG),
             0 => (&["wallet", "passphrase"], LONG),
@@ -113,7 +114,7 @@ impl WalletFixture {
     }
 
     /// Kills an offline `send`, which mines a block for its transaction itself.
-    pub fn kill_send(&mut self, random: &mut Random, coverage: &mut Coverage) {
+    pub fn kill_send(&mut self, random: &mut Rng, coverage: &mut Coverage) {
         let before = self.balance();
         assert!(
             before >= self.paid,

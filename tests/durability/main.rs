@@ -13,14 +13,10 @@ mod disk_full;
 mod failing_disk;
 mod fake_clock;
 mod fixtures;
-#[path = "../shared/harness/mod.rs"]
-mod harness;
 mod kills;
 mod kills_wallet;
 mod power;
 mod process;
-#[path = "../shared/skipped.rs"]
-mod skipped;
 mod soak;
 mod support;
 mod upgrade;

@@ -16,11 +16,12 @@ use std::time::Duration;
 use quarry::primitives::Encode;
 use quarry::rpc::NodeFile;
 use serde_json::{Value, json};
+use test_support::rng::Rng;
 
 use crate::disk::{self, Disk};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
 use crate::support::{
-    DataDir, Quarry, Random, Tip, copy_dir, remove, setting, skipped, system, tip, watch_for,
+    DataDir, Quarry, Tip, copy_dir, remove, setting, skipped, system, tip, watch_for,
 };
 use crate::work::{Job, Progress, Workload};
 
@@ -89,7 +90,7 @@ fn power_loss_loses_no_acknowledged_write() {
         return skipped("power loss", &why);
     }
     let wanted = setting("QUARRY_TEST_CUTS", CUTS);
-    let mut random = Random::new(setting("QUARRY_TEST_SEED", 0xc0de));
+    let mut random = Rng::new(setting("QUARRY_TEST_SEED", 0xc0de));
     let mut cuts = PowerLosses::default();
     let mut disk = Disk::new();
     let mut imports = Disk::new();
@@ -174,7 +175,7 @@ fn data(disk: &Disk) -> DataDir {
 }
 
 /// Takes three snapshots of a node under load, stopping it mid-write each time.
-fn power_loss_by_snapshot(disk: &Disk, job: Job, random: &mut Random, cuts: &mut PowerLosses) {
+fn power_loss_by_snapshot(disk: &Disk, job: Job, random: &mut Rng, cuts: &mut PowerLosses) {
     let datadir = data(disk);
     let mut node = datadir.up(&[]);
     let work = Workload::begin(node.client(), &datadir, job);
@@ -203,7 +204,7 @@ fn power_loss_by_snapshot(disk: &Disk, job: Job, random: &mut Random, cuts: &mut
 }
 
 /// Shuts the file system down under a node under load. The node must exit by itself.
-fn power_loss_by_shutdown(disk: &mut Disk, job: Job, random: &mut Random, cuts: &mut PowerLosses) {
+fn power_loss_by_shutdown(disk: &mut Disk, job: Job, random: &mut Rng, cuts: &mut PowerLosses) {
     let datadir = data(disk);
     let mut node = datadir.up(&[]);
     let work = Workload::begin(node.client(), &datadir, job);
@@ -287,7 +288,7 @@ fn assert_starts(datadir: &DataDir, expected: &Tip) {
 fn power_loss_during_import(
     disk: &mut Disk,
     copied: bool,
-    random: &mut Random,
+    random: &mut Rng,
     cuts: &mut PowerLosses,
 ) {
     let file = old_chain().file.display().to_string();

@@ -8,13 +8,14 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry::rpc::NodeFile;
+use test_support::harness::{output_of, quarry_under, text_of};
+use test_support::rng::Rng;
 
 use crate::disk::{self, SmallDisk};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
-use crate::harness::{output_of, quarry_under, text_of};
 use crate::support::{
-    DataDir, EXTERNAL_ADDRESS, Quarry, Random, copy_dir, has_program, is_root, mine, setting,
-    skipped, system, tip, watch_for,
+    DataDir, EXTERNAL_ADDRESS, Quarry, copy_dir, has_program, is_root, mine, setting, skipped,
+    system, tip, watch_for,
 };
 use crate::work::{Job, Workload};
 
@@ -35,7 +36,7 @@ fn handles_signals(node: &Quarry) -> bool {
 }
 
 /// Sends SIGINT or SIGTERM and asserts a timely, successful exit. Returns the shutdown time.
-fn end(mut node: Quarry, random: &mut Random) -> Duration {
+fn end(mut node: Quarry, random: &mut Rng) -> Duration {
     let start = Instant::now();
     node.signal(if random.one_in(2) { "-TERM" } else { "-INT" });
     let status = node.wait_for_exit(LIMIT);
@@ -46,7 +47,7 @@ fn end(mut node: Quarry, random: &mut Random) -> Duration {
 /// Covers scenario S1.
 #[test]
 fn signal_during_startup_shuts_down_gracefully() {
-    let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x51));
+    let mut random = Rng::new(setting("QUARRY_TEST_SEED", 0x51));
     let datadir = DataDir::copy_of(&wallet_template().datadir.path);
     let known = datadir.assert_consistent("before");
     let (mut early, mut late, mut longest) = (0, 0, Duration::ZERO);
@@ -73,7 +74,7 @@ fn signal_during_startup_shuts_down_gracefully() {
 /// Covers scenario S1.
 #[test]
 fn signal_during_first_startup_leaves_a_usable_datadir() {
-    let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x52));
+    let mut random = Rng::new(setting("QUARRY_TEST_SEED", 0x52));
     for _ in 0..setting("QUARRY_TEST_SIGNALS", SIGNALS) / 2 {
         let datadir = DataDir::new();
         let mut node = datadir.up(&[]);
@@ -113,7 +114,7 @@ fn exit_skips_global_destructors() {
 /// Covers scenario S1.
 #[test]
 fn signal_under_load_loses_no_acknowledged_write() {
-    let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x53));
+    let mut random = Rng::new(setting("QUARRY_TEST_SEED", 0x53));
     let mut peer = old_chain().datadir.copy_started();
     let file = NodeFile::read(&peer.1.network()).expect("node.json");
     let address = file.expect("the peer runs").p2p[0].clone();

@@ -24,10 +24,10 @@ use std::time::{Duration, Instant};
 use quarry::primitives::unix_now;
 use quarry::rpc::{Client, NodeFile};
 use serde_json::{Value, json};
+use test_support::harness::{TIMEOUT, holds_within, resident_kib};
 
 use crate::fake_clock::FakeClock;
 use crate::fixtures::wallet_template;
-use crate::harness::{TIMEOUT, holds_within, resident_kib};
 use crate::support::{DataDir, EXTERNAL_ADDRESS, Tip, mine, setting, tip};
 
 /// Default duration in seconds; override with `QUARRY_TEST_SOAK_SECONDS`.

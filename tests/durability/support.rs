@@ -11,9 +11,9 @@ use std::time::Duration;
 use quarry::rpc::{Client, ClientError};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_support::harness::{self, FREE_PORTS, output_of, poll, stdout_of, text_of};
 
-use crate::harness::{self, FREE_PORTS, output_of, poll, stdout_of, text_of};
-pub use crate::skipped::skipped;
+pub use test_support::harness::skipped;
 
 /// Arguments for a node that does not discover peers.
 const ISOLATED_ARGS: [&str; 5] = [
@@ -52,34 +52,6 @@ pub fn has_program(name: &str) -> bool {
 /// Runs a system command, asserts that it succeeds, and returns its standard output.
 pub fn system(program: &str, arguments: &[&str]) -> String {
     stdout_of(Command::new(program).args(arguments))
-}
-
-/// A seeded xorshift64* generator, so that a run's random choices are reproducible.
-pub struct Random(u64);
-
-impl Random {
-    pub const fn new(seed: u64) -> Self {
-        Self(seed | 1)
-    }
-
-    /// Returns a random number below `limit`.
-    pub const fn below(&mut self, limit: u64) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        (self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33) % limit
-    }
-
-    /// Returns a random duration below `limit`, with microsecond resolution.
-    pub fn moment(&mut self, limit: Duration) -> Duration {
-        let limit = u64::try_from(limit.as_micros()).unwrap_or(u64::MAX).max(1);
-        Duration::from_micros(self.below(limit))
-    }
-
-    /// Returns true with probability `1 / chances`.
-    pub const fn one_in(&mut self, chances: u64) -> bool {
-        self.below(chances) == 0
-    }
 }
 
 /// Height and hash of the active chain's tip.
@@ -149,6 +121,7 @@ impl DataDir {
     /// `exec` Quarry, so that the PID stays the same.
     pub fn command(&self, wrapper: &[&str]) -> Command {
         let mut command = harness::quarry_under(wrapper);
+        command.envs([harness::SMALL_LIMITS]);
         command.arg("--datadir").arg(&self.path);
         command.args(["--chain", "regtest"]);
         command

@@ -7,9 +7,10 @@ use std::time::Instant;
 
 use rocksdb::{DB, Options};
 use serde_json::{Value, json};
+use test_support::rng::Rng;
 
 use crate::disk::{self, SmallDisk};
-use crate::support::{DataDir, Random, copy_dir, setting, skipped};
+use crate::support::{DataDir, copy_dir, setting, skipped};
 
 const BLOCKS: usize = 400;
 
@@ -65,7 +66,7 @@ fn upgrade_survives_kills_and_a_full_disk() {
     let (datadir, start) = (DataDir::copy_of(&old.path), Instant::now());
     assert_eq!(state(&datadir).as_ref(), Ok(&expected));
     let duration = start.elapsed();
-    let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x54));
+    let mut random = Rng::new(setting("QUARRY_TEST_SEED", 0x54));
     for _ in 0..setting("QUARRY_TEST_KILLS", 20).div_ceil(20) {
         datadir.reset(Some(&old.path));
         for _ in 0..2 {

@@ -52,7 +52,7 @@ fn log_and_queries_describe_both_branches_of_a_fork() {
     );
     assert_eq!(block["txs"][0]["outputs"][0]["node"], 2, "{block}");
     lab.ok("heal");
-    super::cli::wait_until("the reorg is logged", || !lab.events("reorg").is_empty());
+    test_support::cli::wait_until("the reorg is logged", || !lab.events("reorg").is_empty());
     let reorg = &lab.events("reorg")[0];
     assert_eq!(
         (&reorg["node"], &reorg["old_tip"], &reorg["new_tip"]),

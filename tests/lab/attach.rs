@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::{fs, io, thread};
 
 use serde_json::{Value, json};
+use test_support::cli::{DataDir, Node, wait_until};
 
-use super::cli::{DataDir, Node, wait_until};
 use super::support::Lab;
 
 /// A chain with a fixed difficulty, named `lab`.

@@ -3,8 +3,8 @@
 use std::fs;
 
 use serde_json::json;
+use test_support::cli::DataDir;
 
-use super::cli::DataDir;
 use super::support::Lab;
 
 #[test]

@@ -3,8 +3,8 @@
 use std::{fs, thread};
 
 use serde_json::{Value, json};
+use test_support::cli::wait_until;
 
-use super::cli::wait_until;
 use super::student::{Student, class, nonce, try_join};
 use super::support::Lab;
 
@@ -329,7 +329,7 @@ fn browsers_share_the_hash_rate_and_a_flood_is_limited_to_its_student() {
 
 #[test]
 fn class_does_the_task_of_a_lesson_and_returns_to_its_coins() {
-    let datadir = super::cli::DataDir::new();
+    let datadir = test_support::cli::DataDir::new();
     let lesson = datadir.file("shop.toml");
     let text = "[network]\nmining = false\n[[node]]\nname = 'shop'\n[[node]]\nname = 'ada'\n\
         [[step]]\ntitle = 'Watch'\n\
@@ -429,7 +429,7 @@ async fn one_device_gets_only_its_share_of_seats_and_streams() {
 
 #[test]
 fn detached_class_without_miners_returns_with_its_code() {
-    let datadir = super::cli::DataDir::new();
+    let datadir = test_support::cli::DataDir::new();
     let line = format!("network {CLASS} --detach --dashboard-listen 127.0.0.1:0");
     let started = datadir.run(&Vec::from_iter(line.split_whitespace()));
     let class = datadir.json(&["network", "class"]);

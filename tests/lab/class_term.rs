@@ -6,8 +6,8 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use serde_json::{Value, json};
+use test_support::cli::wait_until;
 
-use super::cli::wait_until;
 use super::student::{Student, class, try_join};
 use super::support::Lab;
 

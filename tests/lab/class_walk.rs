@@ -7,9 +7,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
-use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
 use serde_json::{Value, json};
+use test_support::rng::Rng;
 
 use super::student::{Student, class, nonce};
 use super::support::Lab;
@@ -45,7 +44,7 @@ struct Payment {
 }
 
 struct Walk {
-    random: ChaCha8Rng,
+    random: Rng,
     students: BTreeMap<String, (Student, BTreeSet<u64>)>,
     payments: Vec<Payment>,
     /// The miner, the hash and the reward of each student's block.
@@ -58,7 +57,7 @@ struct Walk {
 
 impl Walk {
     fn below(&mut self, count: usize) -> usize {
-        self.random.next_u32() as usize % count
+        self.random.within(0..=count - 1)
     }
 
     fn anyone(&mut self) -> String {
@@ -335,7 +334,7 @@ fn class_loses_and_doubles_nothing_on_a_random_walk() {
         env::var(format!("QUARRY_CLASS_{name}")).map_or(default, |text| text.parse().unwrap())
     });
     let mut walk = Walk {
-        random: ChaCha8Rng::seed_from_u64(seed as u64),
+        random: Rng::new(seed as u64),
         students: BTreeMap::new(),
         payments: Vec::new(),
         blocks: Vec::new(),

@@ -3,9 +3,9 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use test_support::cli::{DataDir, wait_until};
+use test_support::harness::signal;
 
-use super::cli::{DataDir, wait_until};
-use super::harness::signal;
 use super::support::Lab;
 
 #[test]

@@ -5,8 +5,8 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use serde_json::json;
+use test_support::cli::DataDir;
 
-use super::cli::DataDir;
 use super::support::Lab;
 
 const START: [&str; 6] = [

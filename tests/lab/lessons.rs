@@ -3,8 +3,8 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use test_support::cli::DataDir;
 
-use super::cli::DataDir;
 use super::student::Student;
 use super::support::Lab;
 

@@ -6,13 +6,8 @@ mod bad_input;
 mod class;
 mod class_term;
 mod class_walk;
-#[allow(dead_code)]
-#[path = "../cli/support.rs"]
-mod cli;
 mod commands;
 mod files;
-#[path = "../shared/harness/mod.rs"]
-mod harness;
 mod lessons;
 mod off_script;
 mod research;

@@ -3,9 +3,9 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use test_support::cli::{DataDir, wait_until};
+use test_support::harness::{self, signal, stdout_of};
 
-use super::cli::{DataDir, wait_until};
-use super::harness::{self, signal, stdout_of};
 use super::support::Lab;
 
 /// Resumes a frozen process when dropped, so that a failing test leaves none.

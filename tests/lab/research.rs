@@ -4,7 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::harness::{Process, output_of, wait_until};
+use test_support::harness::{Process, output_of, wait_until};
+
 use super::scenarios::Workspace;
 
 const PYTHON: &str = "selfish=python3 selfish.py";

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::fs;
 
 use serde_json::Value;
+use test_support::harness::output_of;
 
-use super::harness::output_of;
 use super::scenarios::Workspace;
 
 const ONE_BLOCK: &str =

@@ -10,9 +10,9 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use test_support::cli::{DataDir, wait_until};
+use test_support::harness::{self, Process, holds_within, output_of, text_of};
 
-use super::cli::{DataDir, wait_until};
-use super::harness::{self, Process, holds_within, output_of, text_of};
 use super::support::Lab;
 
 /// A working directory, which also holds the data directory and the temporary files.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use serde_json::{Value, json};
+use test_support::cli::{DataDir, wait_until};
 
-use super::cli::{DataDir, wait_until};
 use super::support::Lab;
 
 const GROUPS: &str = r#"

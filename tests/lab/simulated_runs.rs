@@ -5,7 +5,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
-use super::harness::{Process, wait_until};
+use test_support::harness::{Process, wait_until};
+
 use super::scenarios::Workspace;
 
 /// Six short runs.

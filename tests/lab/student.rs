@@ -2,8 +2,8 @@
 
 use quarry::primitives::sha256d;
 use serde_json::{Value, json};
+use test_support::cli::wait_until;
 
-use super::cli::wait_until;
 use super::support::Lab;
 
 pub struct Student {

@@ -5,8 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-
-use super::cli::{DataDir, Node, Run, wait_until};
+use test_support::cli::{DataDir, Node, Run, wait_until};
 
 /// A lab on free ports; killed when dropped.
 pub struct Lab {

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use flate2::read::GzDecoder;
 use serde_json::{Value, json};
+use test_support::cli::{DataDir, wait_until};
 
-use super::cli::{DataDir, wait_until};
 use super::support::Lab;
 
 /// Marks a request as one that a reverse proxy relays from another machine.

@@ -7,13 +7,13 @@ use libp2p::identity::Keypair;
 use quarry_core::primitives::Encode;
 use quarry_node::mempool::TxSource;
 use quarry_node::wire::{BlockGossip, Protocol, encode_transaction_batch};
+use test_support::node::{LIMIT, agree, all_hold, holds_within, pay, solve, to_us, until};
 
 use crate::fixture::{Fixture, settle};
 use crate::isolated::isolated;
 use crate::mock_peer::{
     Control, Graft, Message, MockPeer, Prune, Rpc, Subscription, negotiate, protocol_id, secure,
 };
-use crate::node::{LIMIT, agree, all_hold, holds_within, pay, solve, to_us, until};
 
 /// Three requests that are undecodable or have an illegal length get their sender banned.
 ///

@@ -4,11 +4,11 @@
 use libp2p::identity::Keypair;
 use quarry_core::primitives::{Block, Encode};
 use quarry_node::wire::{HintedBlocks, Protocol, Request, Response};
+use test_support::node::{LIMIT, Node, agree, pay, until};
 
 use crate::fixture::Fixture;
 use crate::isolated::isolated;
 use crate::mock_peer::{MockPeer, honest, negotiate, read_frame, write_frame};
-use crate::node::{LIMIT, Node, agree, pay, until};
 
 /// Returns a node and its last two blocks, which have three signatures and none.
 async fn node_with_payments() -> (Node, [Block; 2]) {

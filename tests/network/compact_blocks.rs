@@ -4,9 +4,9 @@ use libp2p::identity::Keypair;
 use quarry_core::primitives::{BlockHash, Transaction};
 use quarry_node::mempool::TxSource;
 use quarry_node::wire::{BlockTransactionsRequest, Request, Response};
+use test_support::node::{Node, OwnCoin, agree, all_hold, pay, until};
 
 use crate::mock_peer::{MockPeer, honest};
-use crate::node::{Node, OwnCoin, agree, all_hold, pay, until};
 
 /// Enough transactions to make a block too large to gossip in full.
 const TRANSACTIONS: usize = 500;

@@ -7,10 +7,10 @@ use std::time::Duration;
 use libp2p::identity::Keypair;
 use quarry_core::primitives::Block;
 use quarry_node::network::PeerInfo;
+use test_support::node::{LIMIT, Node, OwnCoin, agree, holds_within, spec, to_us};
 
 use crate::isolated::{TestEnv, resident};
 use crate::mock_peer::{MockPeer, Rpc, honest};
-use crate::node::{LIMIT, Node, OwnCoin, agree, holds_within, spec, to_us};
 
 /// Allowed memory growth under attack, in MiB: the node's bounded buffers plus memory that the
 /// allocator retains.

@@ -2,16 +2,17 @@
 //! messages.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
 use std::env;
 use std::future::pending;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
 use futures::future::join_all;
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::identity::Keypair;
 use quarry_core::consensus::ChainSpec;
 use quarry_node::wire::{Protocol, Request, Response, Status};
+use test_support::node::{LIMIT, Node, agree, spec, until};
 use tokio::time::timeout;
 
 use crate::fixture::{Fixture, settle};
@@ -19,7 +20,6 @@ use crate::isolated::{isolated, resident};
 use crate::mock_peer::{
     Message, MockPeer, Rpc, Stream, honest, negotiate, protocol_id, read_frame, status, write_frame,
 };
-use crate::node::{LIMIT, Node, agree, spec, until};
 
 /// Opens a stream and sends a request without reading the response. Returns `None` if the node does
 /// not accept the request.
@@ -91,27 +91,29 @@ async fn request_without_reading(node: &Node, request: &[u8], large: &Cell<usize
     let key = Keypair::generate_ed25519();
     let connect = || MockPeer::connect(node.socket(), &key, honest(node.chain.reader()));
     let mut attacker = connect().await;
-    let mut held: VecDeque<(Instant, Stream)> = VecDeque::new();
+    // Each stream, and whether its large response has begun.
+    let mut held: Vec<(Instant, Stream, bool)> = Vec::new();
     loop {
         if attacker.is_closed() {
             held.clear();
             attacker = connect().await;
         }
         // The node has timed out older streams.
-        held.retain(|(since, _)| since.elapsed() < Duration::from_secs(31));
+        held.retain(|(since, ..)| since.elapsed() < Duration::from_secs(31));
         if held.len() < OPEN
-            && let Some(mut stream) =
-                send_request(&attacker, &network, Protocol::Blocks, request).await
+            && let Some(stream) = send_request(&attacker, &network, Protocol::Blocks, request).await
         {
-            let mut length = [0; 4];
-            let read = timeout(Duration::from_millis(100), stream.read_exact(&mut length)).await;
-            let length = u32::from_be_bytes(length);
-            large.set(large.get() + usize::from(length > 100_000));
-            // A read timeout means that the request is queued at the node.
-            if read.is_err() || length > 100_000 {
-                held.push_back((Instant::now(), stream));
-            }
+            held.push((Instant::now(), stream, false));
         }
+        held.retain_mut(|(_, stream, is_large)| {
+            let mut length = [0; 4];
+            if *is_large || stream.read_exact(&mut length).now_or_never().is_none() {
+                return true;
+            }
+            *is_large = u32::from_be_bytes(length) > 100_000;
+            large.set(large.get() + usize::from(*is_large));
+            *is_large
+        });
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -13,10 +13,9 @@ use std::process::{Command, exit};
 use std::sync::{Arc, Mutex};
 
 use libp2p::PeerId;
-
-use crate::harness::{Process, resident_kib};
-use crate::namespace;
-use crate::skipped::skipped;
+use test_support::harness::skipped;
+use test_support::harness::{Process, resident_kib};
+use test_support::namespace;
 
 /// Set in the child process: `public` if it has the address [`PUBLIC`], otherwise `local`.
 const VARIABLE: &str = "QUARRY_TEST_ALONE";

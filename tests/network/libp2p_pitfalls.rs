@@ -13,12 +13,12 @@ use quarry_core::consensus::ChainSpec;
 use quarry_node::mempool::TxSource;
 use quarry_node::network::LinkTimes;
 use quarry_node::wire::{BlockGossip, Request, Response};
+use test_support::node::{LIMIT, Node, agree, holds_within, pay, spec, until};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::fixture::settle;
 use crate::isolated::isolated;
 use crate::mock_peer::{MockPeer, Responder, Rpc, Stream, accept, honest, secure, status};
-use crate::node::{LIMIT, Node, agree, holds_within, pay, spec, until};
 
 fn topic(node: &Node, name: &str) -> String {
     format!("/quarry/{}/{name}/1", node.spec.chain_id().short())

@@ -11,13 +11,13 @@ use quarry_node::network::BanTarget;
 use quarry_node::wire::{Request, Response};
 use serde_json::json;
 use tempfile::TempDir;
+use test_support::node::{DataDir, LIMIT, Node, agree, spec, until};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::isolated::{TestEnv, isolated};
 use crate::mock_peer::{MockPeer, honest};
-use crate::node::{DataDir, LIMIT, Node, agree, spec, until};
 
 /// Starts a node with address exchange enabled and `peers` as its bootnodes.
 async fn discovering_node(peers: &[&Node]) -> Node {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use quarry_node::network::create_network_key;
 use tempfile::TempDir;
+use test_support::node::{Node, agree, spec, until};
 
 use crate::isolated::isolated;
-use crate::node::{Node, agree, spec, until};
 
 async fn node(key: Option<&PathBuf>, peers: &[&Node]) -> Node {
     let peers = peers.iter().map(|peer| peer.address()).collect();

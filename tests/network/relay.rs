@@ -8,9 +8,8 @@ use quarry_node::mempool::TxSource;
 use quarry_node::network::sync::SyncState;
 use quarry_node::network::{self, BanTarget, NetworkConfig, NetworkError};
 use tempfile::TempDir;
+use test_support::node::{Node, agree, all_hold, holds_within, pay, spec, spend, until};
 use tokio_util::sync::CancellationToken;
-
-use crate::node::{Node, agree, all_hold, holds_within, pay, spec, spend, until};
 
 /// Upper bound on gossip latency, even on a busy machine.
 const SOON: Duration = Duration::from_secs(10);

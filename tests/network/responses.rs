@@ -6,11 +6,11 @@ use std::sync::Arc;
 use libp2p::identity::Keypair;
 use quarry_core::primitives::{BlockHash, Work};
 use quarry_node::wire::{HeadersRequest, Protocol, Request, Response, Status};
+use test_support::node::{LIMIT, Node, agree, holds_within, until};
 
 use crate::fixture::Fixture;
 use crate::isolated::isolated;
 use crate::mock_peer::{MockPeer, Responder, honest, negotiate, protocol_id, status, write_frame};
-use crate::node::{LIMIT, Node, agree, holds_within, until};
 
 /// Waits until the peer's misbehavior score at `node` exceeds `least`.
 async fn penalized(node: &Node, peer: &MockPeer, least: f64) {

@@ -8,10 +8,10 @@ use quarry_node::network::NetworkConfig;
 use quarry_node::wire::{Request, Response};
 use serde_json::json;
 use tempfile::TempDir;
+use test_support::harness::skipped;
+use test_support::node::{DataDir, Node, agree, spec, until};
 
 use crate::mock_peer::{MockPeer, honest};
-use crate::node::{DataDir, Node, agree, spec, until};
-use crate::skipped::skipped;
 
 async fn with_quic(change: impl FnOnce(&mut NetworkConfig)) -> Node {
     Node::start_with(spec(), None, |config| {

@@ -6,8 +6,8 @@ use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
+use test_support::harness::{quarry, stdout_of};
 
-use crate::harness::{quarry, stdout_of};
 use crate::support::{Node, eventually};
 
 /// Limit on a node's resident memory, in kB.

@@ -4,9 +4,10 @@
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use test_support::harness::output_of;
+use test_support::harness::skipped;
+
 use crate::cable::Cable;
-use crate::harness::output_of;
-use crate::skipped::skipped;
 use crate::support::Node;
 
 /// Number of LANs that this process has created, for unique names.

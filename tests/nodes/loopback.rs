@@ -113,10 +113,13 @@ fn nodes_of_different_chains_do_not_connect() {
     let mut outsider = Node::on_loopback("dev", &["--no-mine"]);
     outsider.up(&["--peer", &first.peer_address()]);
     first.generate(2, EXTERNAL_ADDRESS);
-    std::thread::sleep(std::time::Duration::from_secs(3));
+    eventually(60, "the outsider has reached the node and left it", || {
+        outsider.log().contains("is on another network")
+            && [&first, &outsider]
+                .iter()
+                .all(|node| node.call("getconnectioncount", &[]) == 0)
+    });
     assert_eq!(outsider.height(), 0);
-    assert_eq!(outsider.call("getconnectioncount", &[]), 0);
-    assert_eq!(first.call("getconnectioncount", &[]), 0);
 }
 
 #[test]

@@ -1,16 +1,11 @@
 //! End-to-end tests with several `quarry` processes, on loopback and in network namespaces.
 
 #[cfg(target_os = "linux")]
-#[path = "../../benches/import/block.rs"]
-mod block;
-#[cfg(target_os = "linux")]
 mod cable;
 #[cfg(target_os = "linux")]
 mod faults;
 #[cfg(target_os = "linux")]
 mod group;
-#[path = "../shared/harness/mod.rs"]
-mod harness;
 mod hints;
 #[cfg(target_os = "linux")]
 mod lan;
@@ -22,11 +17,6 @@ mod namespaces;
 #[cfg(target_os = "linux")]
 mod nat;
 mod reorg;
-#[path = "../shared/shaped_network.rs"]
-mod shaped_network;
-#[cfg(target_os = "linux")]
-#[path = "../shared/skipped.rs"]
-mod skipped;
 mod slow_link;
 mod stratum;
 mod stratum_client;

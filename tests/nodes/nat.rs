@@ -3,9 +3,10 @@
 use std::fs;
 use std::process::Command;
 
-use crate::harness::{self, Process, output_of, output_with_input, stdout_of};
+use test_support::harness::skipped;
+use test_support::harness::{self, Process, output_of, output_with_input, stdout_of};
+
 use crate::lan::{Lan, ip};
-use crate::skipped::skipped;
 use crate::support::eventually;
 
 /// Only responses and forwarded ports pass from outside. miniupnpd fills the last three chains.

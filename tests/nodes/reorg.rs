@@ -11,8 +11,8 @@ use quarry::node::write_record;
 use quarry::primitives::{Amount, Block, Encode, PubkeyHash, Script, TxOut};
 use quarry::rpc::Client;
 use serde_json::{Value, json};
+use test_support::block;
 
-use crate::block;
 use crate::support::Node;
 
 /// Transactions per branch. Each spends a coinbase from below the fork point.

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use crate::shaped_network::{FLAGS, Link, MinedBlock, Network};
+use test_support::shaped_network::{FLAGS, Link, MinedBlock, Network};
+
 use crate::support::Node;
 
 /// Size of a block that is announced as a compact block.
@@ -103,6 +104,23 @@ fn sync_downloads_a_block_once_from_two_slow_peers() {
     let (_nodes, network) = start(3, link);
     let block = network.mine(LARGE_BLOCK);
     assert!(link.sending_time(block.size) > Duration::from_secs(4));
+    network.copy_block(&block.hash, [1]);
+    network.allow(&[(0, 2), (1, 2)]);
+    assert_arrives_once(&network, &block, 0);
+}
+
+/// Without latency, both peers' compact blocks often arrive before sync has requested the block.
+#[test]
+fn block_that_two_new_peers_announce_is_downloaded_once() {
+    let latency = Duration::ZERO;
+    let (_nodes, network) = start(
+        3,
+        Link {
+            latency,
+            ..link(2_000)
+        },
+    );
+    let block = network.mine(LARGE_BLOCK);
     network.copy_block(&block.hash, [1]);
     network.allow(&[(0, 2), (1, 2)]);
     assert_arrives_once(&network, &block, 0);

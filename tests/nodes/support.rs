@@ -7,8 +7,7 @@ use std::time::Duration;
 use quarry::rpc::Client;
 use serde_json::Value;
 use tempfile::TempDir;
-
-use crate::harness::{self, FREE_PORTS, Process, TIMEOUT, output_of, poll, stdout_of};
+use test_support::harness::{self, FREE_PORTS, Process, TIMEOUT, output_of, poll, stdout_of};
 
 /// Pause between two attempts of a wait. It is long, because most attempts start a process.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -50,6 +49,7 @@ impl Node {
     fn command(&self) -> Command {
         let prefix = Vec::from_iter(self.prefix.iter().map(String::as_str));
         let mut command = harness::quarry_under(&prefix);
+        command.envs([harness::SMALL_LIMITS]);
         command.arg("--datadir").arg(self.dir.path());
         if !self.chain.is_empty() {
             command.args(["--chain", &self.chain]);

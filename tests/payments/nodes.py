@@ -90,6 +90,7 @@ class Node:
     def spawn(self, *words: str, output: Any = subprocess.PIPE) -> subprocess.Popen[str]:
         pause(0)
         env = {key: value for key, value in os.environ.items() if not key.startswith("QUARRY_")}
+        env["QUARRY_TEST_LIMITS"] = os.environ.get("QUARRY_TEST_LIMITS", "")
         if self.wallet.passphrase:
             env["QUARRY_PASSPHRASE"] = self.wallet.passphrase
         command = [self.binary, f"--datadir={self.path}", *words]

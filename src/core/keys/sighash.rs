@@ -28,8 +28,7 @@ pub struct SighashCache {
     blank: Vec<u8>,
     /// For each input, the offset of its script length in `blank` and the midstate up to there.
     inputs: Vec<(usize, Sha256)>,
-    /// Number of bytes hashed so far, in a test build.
-    #[cfg(feature = "rule-switches")]
+    /// Number of bytes hashed so far, for the tests of signing and verification.
     hashed: std::sync::atomic::AtomicUsize,
 }
 
@@ -60,7 +59,6 @@ impl SighashCache {
         });
         Self {
             inputs: inputs.collect(),
-            #[cfg(feature = "rule-switches")]
             hashed: hashed.into(),
             blank,
         }
@@ -75,7 +73,6 @@ impl SighashCache {
         let mut hash = prefix.clone();
         hash.update(script_code.to_bytes());
         hash.update(&self.blank[at + 1..]);
-        #[cfg(feature = "rule-switches")]
         self.hashed.fetch_add(
             script_code.encoded_len() + self.blank.len() - at - 1,
             std::sync::atomic::Ordering::Relaxed,
@@ -84,7 +81,6 @@ impl SighashCache {
     }
 
     /// Returns the number of bytes hashed so far, including precomputation.
-    #[cfg(feature = "rule-switches")]
     #[doc(hidden)]
     pub fn hashed_bytes(&self) -> usize {
         self.hashed.load(std::sync::atomic::Ordering::Relaxed)

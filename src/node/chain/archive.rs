@@ -10,15 +10,18 @@ use quarry_core::consensus::{MEDIAN_TIME_SPAN, median_time};
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::progress::ProgressLog;
 
-use crate::IS_FOR_TESTS;
 use crate::storage::{BlockSummary, Durability, ListedHeader, StorageError, Store};
 
 /// Blocks below the tip that are not archived. With fewer, ordinary queries would read the disk;
 /// each costs about 400 bytes of memory, and a read at startup.
-const RECENT_BLOCKS: u32 = if IS_FOR_TESTS { 3 } else { 2_048 };
-/// Blocks that are archived at least, and at most, in one write batch.
-const MIN_BATCH: u32 = if IS_FOR_TESTS { 4 } else { 1_024 };
-const MAX_BATCH: u32 = 16 * MIN_BATCH;
+fn recent_blocks() -> u32 {
+    crate::limit(2_048, 3)
+}
+
+/// Blocks that are archived at least in one write batch. It holds at most 16 times as many.
+fn min_batch() -> u32 {
+    crate::limit(1_024, 4)
+}
 
 /// Reads archived blocks for the block index, whose queries cannot fail. A block that cannot be
 /// read counts as unknown, and the database then refuses every write. No wrong verdict is therefore
@@ -39,10 +42,10 @@ impl Archive {
 /// Archives the blocks that are old enough for a chain of height `tip`, of which `count` are
 /// archived already. Returns their new number.
 pub(super) fn extend(store: &Store, mut count: u32, tip: u32) -> Result<u32, StorageError> {
-    let (end, mut progress) = (tip.saturating_sub(RECENT_BLOCKS), ProgressLog::start());
-    while end.saturating_sub(count) >= MIN_BATCH {
+    let (end, mut progress) = (tip.saturating_sub(recent_blocks()), ProgressLog::start());
+    while end.saturating_sub(count) >= min_batch() {
         progress.log("archiving old headers", count.into(), end.into());
-        let next = end.min(count.saturating_add(MAX_BATCH));
+        let next = end.min(count.saturating_add(16 * min_batch()));
         archive(store, count..next)?;
         count = next;
     }

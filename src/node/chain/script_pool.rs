@@ -418,7 +418,6 @@ mod tests {
     /// Bytes hashed for the signature hashes of `tx` if the common prefix is hashed only once: the
     /// transaction with empty input scripts up to the last script, plus, for each input, its script
     /// code (26 bytes) and the rest of the transaction with the hash type.
-    #[cfg(feature = "rule-switches")]
     fn min_hashed_bytes(tx: &Transaction) -> usize {
         let scripts: usize = tx.inputs.iter().map(|it| it.script_sig.encoded_len()).sum();
         let blank = tx.encoded_len() - scripts + tx.inputs.len() + 4;
@@ -489,7 +488,6 @@ mod tests {
     /// (CVE-2013-2292). The test counts hashed bytes, so it does not depend on timing.
     ///
     /// Covers scenario B23.
-    #[cfg(feature = "rule-switches")]
     #[test]
     fn parts_of_a_transaction_share_the_sighash_cache() {
         let spends = [3, 80, 1, 37].map(spend);

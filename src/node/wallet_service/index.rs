@@ -14,18 +14,23 @@ use quarry_core::util::log;
 use super::context::WalletContext;
 use super::error::Error;
 use super::rescan;
-use crate::IS_FOR_TESTS;
 use crate::storage::{self, StorageError, TableDb, mentions_disk_failure, network_path};
 use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
 
 /// The directory of the indexes, within that of a network.
 pub(crate) const INDEX_DIRECTORY: &str = "wallet-index";
 const FORMAT_VERSION: u32 = 2;
+
 /// Rows in memory at which a checkpoint is written: those of 2,000 rewards, or about 2 MiB. With
 /// more, a start would replay more blocks; with fewer, small wallets would each open a database.
-const CHECKPOINT_ROWS: usize = if IS_FOR_TESTS { 60 } else { 12_000 };
+fn checkpoint_rows() -> usize {
+    crate::limit(12_000, 60)
+}
+
 /// The same for the rows that a start has replayed, which every later start would replay again.
-const REPLAYED_ROWS: usize = CHECKPOINT_ROWS / 20;
+fn replayed_rows() -> usize {
+    checkpoint_rows() / 20
+}
 
 /// The index of one wallet on one network. It exists on disk from its first checkpoint on.
 pub(super) struct Index {
@@ -138,11 +143,11 @@ impl Index {
     /// Notes that the store includes the whole history.
     pub(super) fn finish_restore(&mut self, store: &mut TxStore) {
         self.restored = None;
-        self.is_stale |= self.is_open() && store.rows_in_memory() >= REPLAYED_ROWS;
+        self.is_stale |= self.is_open() && store.rows_in_memory() >= replayed_rows();
     }
 
     pub(super) fn is_checkpoint_due(&self, store: &mut TxStore) -> bool {
-        store.rows_in_memory() >= CHECKPOINT_ROWS || (self.is_stale && self.restored.is_none())
+        store.rows_in_memory() >= checkpoint_rows() || (self.is_stale && self.restored.is_none())
     }
 
     pub(super) fn checkpoint_if_due(

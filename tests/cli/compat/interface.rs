@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use test_support::cli::DataDir;
 
 use super::{CLASS, RunningLab, release_files};
-use crate::support::DataDir;
 
 type Facts = BTreeSet<String>;
 

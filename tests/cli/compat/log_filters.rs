@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-
-use crate::support::DataDir;
+use test_support::cli::DataDir;
 
 /// Runs a node with a filter during `work`, and returns the targets of its log lines.
 fn targets(filter: &str, work: impl FnOnce(&DataDir)) -> BTreeSet<String> {

@@ -9,9 +9,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-
-use crate::harness::TIMEOUT;
-use crate::support::{DataDir, Node, wait_until};
+use test_support::cli::{DataDir, Node, wait_until};
+use test_support::harness::TIMEOUT;
 
 /// The flags of a class in which no block is found.
 const CLASS: [&str; 4] = ["--class", "--nodes", "1", "--no-mine"];

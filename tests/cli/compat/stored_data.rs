@@ -8,9 +8,9 @@ use std::process::Command;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use test_support::cli::{DataDir, wait_until};
 
 use super::{CLASS, RunningLab, release_files};
-use crate::support::{DataDir, wait_until};
 
 /// One entry of an archive's `expected.json`.
 #[derive(Deserialize)]

@@ -4,11 +4,7 @@
 //! The `quarry` binary comes from the target directory shared with the main workspace.
 //! `make suite SUITE=clients` builds it first.
 
-#[path = "../../shared/harness/mod.rs"]
-pub mod harness;
 mod minerd;
-#[path = "../../shared/skipped.rs"]
-mod skipped;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,7 +14,7 @@ use tempfile::TempDir;
 
 use harness::{FREE_PORTS, Process, output_of, stdout_of, text_of};
 pub use minerd::Minerd;
-pub use skipped::skipped;
+pub use test_support::harness::{self, skipped};
 
 /// A running node that starts with an empty chain. Killed on drop.
 pub struct Node {

@@ -3,8 +3,6 @@
 
 #[path = "../recipes/bdk.rs"]
 mod bdk;
-#[path = "../../network/namespace.rs"]
-mod namespace;
 
 use std::path::Path;
 use std::process::Command;
@@ -15,6 +13,7 @@ use bitcoincore_rpc::{Auth, Client};
 use quarry_clients::harness::{binary, free_ports, output_of, remove_settings, text_of};
 use quarry_clients::{Node, Python, skipped};
 use tempfile::TempDir;
+use test_support::namespace;
 
 const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/development.md");
 static PAGE: LazyLock<String> = LazyLock::new(|| fs::read_to_string(PAGE_PATH).unwrap());

@@ -19,12 +19,11 @@ use libp2p::identity::Keypair;
 use libp2p::{PeerId, yamux};
 use quarry_node::chain::ChainReader;
 use quarry_node::wire::{Protocol, Request, Response, Status};
+use test_support::node::LIMIT;
 use tokio::sync::{mpsc, oneshot, watch};
 
 pub use link::{Secure, accept, negotiate, read_frame, secure, write_frame};
 pub use rpc::{Control, Graft, Message, Prune, Rpc, Subscription};
-
-use crate::node::LIMIT;
 
 pub type Stream = yamux::Stream;
 

@@ -158,6 +158,7 @@ fn each_shortcut_gives_the_same_files_in_random_scenarios() {
 }
 
 #[test]
+#[ignore = "`make test-long` runs it"]
 fn each_shortcut_gives_the_same_files_long_variant() {
     compare_shortcuts(60..400);
 }

@@ -102,6 +102,7 @@ fn random_forks_at_any_depth_equal_a_full_index() {
 }
 
 #[test]
+#[ignore = "`make test-long` runs it"]
 fn random_forks_at_any_depth_equal_a_full_index_long_variant() {
     random_forks(2..30);
 }

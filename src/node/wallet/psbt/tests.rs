@@ -123,7 +123,6 @@ fn with_inputs(count: u64) -> Psbt {
 }
 
 /// Signing must reuse the hash state of the transaction's prefix instead of rehashing it per input.
-#[cfg(feature = "rule-switches")]
 #[test]
 fn signing_reuses_sighash_midstate() {
     let mut psbt = with_inputs(200);

@@ -235,6 +235,7 @@ fn revenue_interval_keeps_its_level_at_the_default_length() {
 }
 
 #[test]
+#[ignore = "`make test-long` runs it"]
 fn revenue_interval_keeps_its_level_long_variant() {
     for alpha in [0.4, 0.45] {
         assert!(check_coverage(alpha, 10_000) < 50);

@@ -7,7 +7,6 @@ use quarry_core::primitives::{Amount, PubkeyHash, Script};
 use serde_json::{Map, Value, json};
 
 use super::descriptors::put_descriptor;
-use crate::IS_FOR_TESTS;
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, db_read, truncated};
 use crate::rpc::json::amount::amount;
@@ -384,7 +383,9 @@ pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcE
 
 /// Transactions from which on an address's balance is taken from a loaded wallet that has it.
 /// Reading fewer from the chain is as fast, and waits for no wallet.
-const MANY_TRANSACTIONS: usize = if IS_FOR_TESTS { 100 } else { 2_000 };
+fn many_transactions() -> usize {
+    crate::limit(2_000, 100)
+}
 
 /// The number of transactions and the balances of any address, read at one tip unless blocks arrive
 /// faster than the read. The mempool is read first, so a transaction mined in between counts once,
@@ -396,7 +397,7 @@ fn address_balance(
     let reader = context.reader();
     let is_large = reader
         .each_history_since(&address, 0)
-        .nth(MANY_TRANSACTIONS)
+        .nth(many_transactions())
         .is_some();
     let read = || {
         let pending = context.mempool.address_transactions_blocking(address);

@@ -5,11 +5,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use quarry_core::consensus::{BLOCK_VERSION, ChainSpec, height_push, required_bits};
-use quarry_core::keys::{SecretKey, sign_input};
+use quarry_core::consensus::{BLOCK_VERSION, ChainSpec, required_bits};
 use quarry_core::primitives::{
-    Block, BlockHash, BlockHeader, MerkleRoot, OutPoint, Script, Transaction, TxIn, TxOut,
-    UncheckedAmount,
+    Block, BlockHash, BlockHeader, MerkleRoot, OutPoint, Transaction, TxOut,
 };
 use quarry_node::chain::{self, ChainHandle, ChainOptions, ChainWriter, system_clock};
 use quarry_node::mempool::{self, MempoolHandle, MempoolTask, Policy};
@@ -17,6 +15,9 @@ use quarry_node::network::{self, NetworkConfig, NetworkError, NetworkHandle};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+
+pub use crate::block::{OwnCoin, solve, to_us};
+use crate::block::{coinbase, signed};
 
 /// Returns a regtest chain spec whose coinbases are spendable in the next block.
 pub fn spec() -> ChainSpec {
@@ -26,10 +27,6 @@ pub fn spec() -> ChainSpec {
         target_spacing: 5,
         ..ChainSpec::regtest()
     }
-}
-
-pub fn key() -> SecretKey {
-    SecretKey::from_bytes(&[7; 32]).expect("a small repeated byte is a valid secret key")
 }
 
 /// A node's data directory and port, which persist across restarts.
@@ -153,19 +150,9 @@ impl Node {
         let reader = self.chain.reader();
         let tip = reader.tip();
         let time = tip.header.time.max(tip.median_time_past) + 1;
-        let mut script = height_push(tip.height + 1);
-        script.push(4);
-        script.extend_from_slice(&salt.to_le_bytes());
-        let coinbase = Transaction {
-            version: 1,
-            inputs: vec![TxIn {
-                previous_output: OutPoint::NULL,
-                script_sig: Script::from(script),
-                sequence: u32::MAX,
-            }],
-            outputs,
-            lock_time: 0,
-        };
+        let extra = [&[4], &salt.to_le_bytes()[..]].concat();
+        let mut coinbase = coinbase(tip.height + 1, &extra, to_us(0));
+        coinbase.outputs = outputs;
         let mut block = Block {
             header: BlockHeader {
                 version: BLOCK_VERSION,
@@ -269,7 +256,7 @@ impl Node {
 pub const LIMIT: Duration = Duration::from_secs(60);
 
 /// Waits until `condition` holds. Returns false after `limit`. This is the wait loop for tests on
-/// the async runtime, which must not block a thread as the one in `tests/shared/harness` does.
+/// the async runtime, which must not block a thread as the one in `harness` does.
 #[must_use]
 pub async fn holds_within(limit: Duration, mut condition: impl AsyncFnMut() -> bool) -> bool {
     let waiting = async {
@@ -302,56 +289,9 @@ fn on_loopback(network: &NetworkHandle) -> String {
     address.expect("the node listens on loopback")
 }
 
-/// Finds a nonce that meets the header's target.
-pub fn solve(header: &mut BlockHeader) {
-    let target = header.bits.to_target().expect("the target is valid");
-    while !target.is_met_by(&header.hash()) {
-        header.nonce += 1;
-    }
-}
-
-/// Builds an output that pays to the test key.
-pub fn to_us(value: u64) -> TxOut {
-    TxOut {
-        value: UncheckedAmount(value),
-        script_pubkey: Script::p2pkh(&key().public_key().pubkey_hash()),
-    }
-}
-
-/// An unspent output that the test key can spend.
-#[derive(Debug, Clone, Copy)]
-pub struct OwnCoin {
-    pub outpoint: OutPoint,
-    pub value: u64,
-}
-
-impl OwnCoin {
-    /// The first output of a transaction.
-    pub fn first_of(transaction: &Transaction) -> Self {
-        Self {
-            outpoint: OutPoint {
-                txid: transaction.txid(),
-                vout: 0,
-            },
-            value: transaction.outputs[0].value.0,
-        }
-    }
-}
-
 /// Builds a signed transaction of 191 or 192 bytes that spends `coin` back to the test key.
 pub fn pay(coin: OwnCoin, fee: u64) -> Transaction {
-    let mut payment = Transaction {
-        version: 1,
-        inputs: vec![TxIn {
-            previous_output: coin.outpoint,
-            script_sig: Script::default(),
-            sequence: u32::MAX,
-        }],
-        outputs: vec![to_us(coin.value - fee)],
-        lock_time: 0,
-    };
-    sign_input(&mut payment, 0, &key());
-    payment
+    signed(coin.outpoint, vec![to_us(coin.value - fee)])
 }
 
 /// Builds a signed transaction that spends the coinbase of `block` back to the test key.

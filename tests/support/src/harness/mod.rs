@@ -1,24 +1,21 @@
 //! Starts, observes and waits for the processes of every test suite and benchmark.
-//!
-//! A crate includes this module as `harness`, with `#[path]`. The module uses only `serde_json`
-//! and `tempfile`, because `tests/clients` includes it too and does not link Quarry.
-
-#![allow(dead_code, unused_imports, reason = "each crate uses only a part")]
 
 mod command;
 mod ports;
 mod process;
 mod procfs;
+mod skipped;
 mod wait;
 mod watchdog;
 
 pub use command::{
-    binary, command, log_to, output_of, output_with_input, quarry, quarry_under, remove_settings,
-    stdout_of, text_of,
+    SMALL_LIMITS, binary, command, log_to, output_of, output_with_input, quarry, quarry_under,
+    remove_settings, stdout_of, text_of,
 };
 pub use ports::{FREE_PORTS, free_ports, node_file};
 pub use process::{Process, signal};
 pub use procfs::{
     children_cpu, has_exited, peak_resident_kib, process_cpu, process_state, resident_kib,
 };
+pub use skipped::skipped;
 pub use wait::{TIMEOUT, holds_within, poll, wait_until};

@@ -1,6 +1,7 @@
 //! Seeded random choices.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
@@ -15,6 +16,16 @@ impl Rng {
     pub fn within(&mut self, range: RangeInclusive<usize>) -> usize {
         let count = range.end() - range.start() + 1;
         range.start() + self.0.next_u32() as usize % count
+    }
+
+    pub fn below(&mut self, limit: u64) -> u64 {
+        self.0.next_u64() % limit
+    }
+
+    /// Returns a random duration below `limit`, with microsecond resolution.
+    pub fn moment(&mut self, limit: Duration) -> Duration {
+        let limit = u64::try_from(limit.as_micros()).unwrap_or(u64::MAX).max(1);
+        Duration::from_micros(self.below(limit))
     }
 
     pub fn one_in(&mut self, count: usize) -> bool {

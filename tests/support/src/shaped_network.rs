@@ -4,14 +4,13 @@
 
 use std::time::{Duration, Instant};
 
-use quarry::consensus::ChainSpec;
-use quarry::keys::{Address, SecretKey, sign_input};
-use quarry::primitives::{
-    Amount, Encode, OutPoint, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut,
-};
-use quarry::rpc::Client;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Encode, OutPoint};
+use quarry_node::rpc::Client;
 use serde_json::{Value, json};
 
+use crate::block::{key, signed, to_us};
 use crate::harness::poll;
 
 /// Flags of `quarry up` for a node that is passed to [`Network::new`].
@@ -185,7 +184,8 @@ impl Network {
     /// the size of all.
     pub fn mine_burst(&self, size: u64, count: usize) -> MinedBlock {
         let outputs = (size as usize / TX_COUNT - TX_BASE_BYTES) / OUTPUT_BYTES;
-        let encoded = |coin: &OutPoint| hex::encode(spend(*coin, outputs).to_bytes());
+        let encoded =
+            |coin: &OutPoint| hex::encode(signed(*coin, vec![to_us(1_000); outputs]).to_bytes());
         let transactions: Vec<String> = self.coins.iter().map(encoded).collect();
         let miner = &self.nodes[0];
         let traffic_before = self.traffic();
@@ -260,35 +260,9 @@ impl Network {
     }
 }
 
-fn key() -> SecretKey {
-    SecretKey::from_bytes(&[7; 32]).expect("the constant is a valid key")
-}
-
 fn address() -> String {
     let owner = key().public_key().pubkey_hash();
     Address::new(owner, ChainSpec::regtest().address_version).to_string()
-}
-
-/// Builds a signed transaction that spends `coin` to `outputs` small outputs.
-fn spend(coin: OutPoint, outputs: usize) -> Transaction {
-    let key = key();
-    let value = Amount::from_units(1_000).expect("the amount is in range");
-    let output = TxOut {
-        value: value.into(),
-        script_pubkey: Script::p2pkh(&key.public_key().pubkey_hash()),
-    };
-    let mut tx = Transaction {
-        version: 2,
-        inputs: vec![TxIn {
-            previous_output: coin,
-            script_sig: Script::default(),
-            sequence: SEQUENCE_FINAL,
-        }],
-        outputs: vec![output; outputs],
-        lock_time: 0,
-    };
-    sign_input(&mut tx, 0, &key);
-    tx
 }
 
 fn call(node: &Client, method: &str, params: Value) -> Value {

@@ -4,15 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::thread;
 
-use quarry::chain::{self, ChainHandle, ChainOptions, ChainWriter, system_clock};
-use quarry::consensus::{ChainSpec, GenesisPayout};
-use quarry::keys::{SecretKey, sign_input};
-use quarry::miner::generate_block_blocking;
-use quarry::primitives::{
-    Amount, Block, CompactTarget, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn,
-    TxOut,
+use quarry_core::consensus::{ChainSpec, GenesisPayout};
+use quarry_core::primitives::{
+    Amount, Block, CompactTarget, OutPoint, PubkeyHash, Script, Transaction, TxOut,
 };
+use quarry_node::chain::{self, ChainHandle, ChainOptions, ChainWriter, system_clock};
+use quarry_node::miner::generate_block_blocking;
 use tempfile::TempDir;
+
+pub use crate::block::OwnCoin;
+use crate::block::{key, signed, solve};
 
 /// Outputs per fan-out transaction; stays below the block sigop limit.
 const FAN_OUT: usize = 19_000;
@@ -31,28 +32,13 @@ pub fn spec(name: &str, target: CompactTarget) -> ChainSpec {
     spec.genesis.bits = target;
     spec.genesis.payout = GenesisPayout::KeyHash(owner());
     let mut header = spec.genesis_block().header;
-    let wanted = target.to_target().expect("a target");
-    while !wanted.is_met_by(&header.hash()) {
-        header.nonce += 1;
-    }
+    solve(&mut header);
     spec.genesis.nonce = header.nonce;
     spec
 }
 
-/// Returns the key that owns all coins, except those explicitly created for other owners.
-pub fn key() -> SecretKey {
-    SecretKey::from_bytes(&[7; 32]).expect("the constant is a valid key")
-}
-
 pub fn owner() -> PubkeyHash {
     key().public_key().pubkey_hash()
-}
-
-/// A coin spendable with [`key`].
-#[derive(Debug, Clone, Copy)]
-pub struct OwnCoin {
-    pub outpoint: OutPoint,
-    pub value: u64,
 }
 
 /// A chain in a temporary directory, and the blocks mined on it.
@@ -136,21 +122,6 @@ fn output(value: u64, owner: PubkeyHash) -> TxOut {
             .into(),
         script_pubkey: Script::p2pkh(&owner),
     }
-}
-
-fn signed(coin: OutPoint, outputs: Vec<TxOut>) -> Transaction {
-    let mut tx = Transaction {
-        version: 2,
-        inputs: vec![TxIn {
-            previous_output: coin,
-            script_sig: Script::default(),
-            sequence: SEQUENCE_FINAL,
-        }],
-        outputs,
-        lock_time: 0,
-    };
-    sign_input(&mut tx, 0, &key());
-    tx
 }
 
 /// Builds a signed transaction that spends one coin to two recipients.

@@ -10,10 +10,15 @@ use std::sync::LazyLock;
 
 use super::process::Process;
 
+/// The variable that makes a node archive headers and index wallets after a few blocks.
+pub const SMALL_LIMITS: (&str, &str) = ("QUARRY_TEST_LIMITS", "small");
+
 /// Returns the path of the `quarry` binary under test.
 pub fn binary() -> &'static str {
-    static IN_TARGET_DIR: LazyLock<String> = LazyLock::new(binary_in_target_dir);
-    option_env!("CARGO_BIN_EXE_quarry").unwrap_or_else(|| &IN_TARGET_DIR)
+    static PATH: LazyLock<String> = LazyLock::new(|| {
+        env::var("CARGO_BIN_EXE_quarry").unwrap_or_else(|_| binary_in_target_dir())
+    });
+    &PATH
 }
 
 /// Finds the binary for another package that shares Quarry's target directory.

@@ -4,9 +4,9 @@ use std::fs::{self, File};
 use std::io::{BufWriter, Write};
 use std::path::Path;
 
-use quarry::consensus::ChainSpec;
-use quarry::node::write_record;
-use quarry::primitives::{Block, Encode};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Block, Encode};
+use quarry_node::node::write_record;
 
 use crate::harness;
 

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::harness::{self, Process, TIMEOUT};
+use super::harness::{self, Process, SMALL_LIMITS, TIMEOUT};
 pub use super::harness::{FREE_PORTS, wait_until};
 
 /// The exit code and output of a finished command.
@@ -48,8 +48,14 @@ impl DataDir {
     pub fn new() -> Self {
         Self {
             dir: tempfile::tempdir().expect("create a temporary directory"),
-            variables: Vec::new(),
+            variables: vec![(SMALL_LIMITS.0, SMALL_LIMITS.1.into())],
         }
+    }
+
+    /// Gives later commands the limits that users have, in place of the small ones.
+    pub fn with_shipped_limits(mut self) -> Self {
+        self.variables.retain(|(name, _)| *name != SMALL_LIMITS.0);
+        self
     }
 
     /// Creates a data directory with a wallet and a custom network. Also returns two addresses; the
