@@ -33,7 +33,10 @@ impl OutPoint {
 impl Hash for OutPoint {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write(self.txid.as_bytes());
+        // Integers are hashed inline, and a slice of this length is not.
+        for half in self.txid.as_bytes().as_chunks().0 {
+            state.write_u128(u128::from_le_bytes(*half));
+        }
         state.write_u32(self.vout);
     }
 }

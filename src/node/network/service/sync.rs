@@ -26,7 +26,7 @@ use crate::wire::{HeadersRequest, Protocol, Request, Response};
 
 /// Blocks at which a validation task is full. A task reports its results together, so a task with
 /// all submitted blocks would let the chain run idle before sync submits more.
-const TASK_BLOCKS: usize = 256;
+const TASK_BLOCKS: usize = 512;
 /// Bytes at which a validation task is full.
 const TASK_BYTES: usize = 256 << 10;
 
