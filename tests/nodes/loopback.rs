@@ -175,3 +175,16 @@ fn quic_is_rejected_in_a_private_network() {
         "{message}"
     );
 }
+
+#[test]
+fn manual_ban_survives_a_crash() {
+    let mut node = started();
+    node.call("setban", &["10.0.0.0/8", "add"]);
+    let file = node.database().with_file_name("peers.json");
+    eventually(60, "the ban is saved", || {
+        std::fs::read_to_string(&file).is_ok_and(|text| text.contains("10.0.0.0/8"))
+    });
+    node.kill();
+    node.up(&[]);
+    assert_eq!(node.call("listbanned", &[])[0]["address"], "10.0.0.0/8");
+}

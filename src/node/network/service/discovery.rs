@@ -39,11 +39,17 @@ pub(super) struct Discovery {
     salt: u64,
     /// When the next Kademlia random walk is due.
     next_walk: Duration,
+    /// Whether the peers file must be written at the next tick.
+    pub(super) is_save_due: bool,
+    /// Whether it is being written. Two concurrent writers would corrupt it.
+    pub(super) is_saving: bool,
 }
 
 impl Discovery {
     pub(super) fn new(store: PeerStore, external: Vec<Multiaddr>, salt: u64) -> Self {
         Self {
+            is_save_due: false,
+            is_saving: false,
             store,
             own_addresses: OwnAddresses::new(external),
             salt,
@@ -235,6 +241,7 @@ impl Discovery {
     }
 
     pub(super) fn save(&mut self, ctx: &mut Context) {
+        self.is_save_due = false;
         self.store.renew(&ctx.peers, unix_now());
         if ctx.peers.counts().0 > 0 {
             self.store.address_book_mut().expire(unix_now());
@@ -246,6 +253,7 @@ impl Discovery {
         self.store
             .set_anchors(outbound.into_iter().map(|(id, _)| *id));
         if let Some((path, content)) = self.store.take_changes() {
+            self.is_saving = true;
             let write = move || write_atomic(&path, &content, Readers::AsUsual);
             ctx.tasks
                 .spawn_blocking(move || TaskResult::PeersFileSaved(write()));

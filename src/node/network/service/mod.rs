@@ -657,9 +657,11 @@ impl Service {
                 self.dialing
                     .on_resolved(ctx, &mut self.discovery, target, addresses)
             }
-            TaskResult::PeersFileSaved(Ok(())) => {}
-            TaskResult::PeersFileSaved(Err(error)) => {
-                log::warn!(%error, "cannot write the peers file")
+            TaskResult::PeersFileSaved(result) => {
+                self.discovery.is_saving = false;
+                if let Err(error) = result {
+                    log::warn!(%error, "cannot write the peers file");
+                }
             }
             TaskResult::ChainStopped(reason) => return Err(NetworkError::Chain(reason)),
         }
@@ -717,6 +719,10 @@ impl Service {
 
     /// Executes a command. A failed reply is ignored: it means that the handle stopped waiting.
     fn on_command(&mut self, command: Command) {
+        self.discovery.is_save_due |= matches!(
+            command,
+            Command::Ban(..) | Command::Unban(..) | Command::ClearBans(_)
+        );
         let ctx = &mut self.ctx;
         let (store, dialer) = (&mut self.discovery.store, &mut self.dialing.dialer);
         match command {

@@ -53,6 +53,7 @@ impl Service {
     fn has_short_deadline(&self) -> bool {
         let ctx = &self.ctx;
         self.gossip.has_waiting_messages()
+            || self.discovery.is_save_due
             || ctx.has_open_requests()
             || self.server.has_open_requests()
             || self.sync.is_behind()
@@ -78,7 +79,8 @@ impl Service {
         }
         // After a crash too, `send` must know that this network has other nodes.
         let has_first_peer = self.ctx.peers.counts().0 > 0 && self.discovery.store.record_peer();
-        if self.save_timer.fire(now) || has_first_peer {
+        self.discovery.is_save_due |= self.save_timer.fire(now) || has_first_peer;
+        if self.discovery.is_save_due && !self.discovery.is_saving {
             self.discovery.save(&mut self.ctx);
         }
         if self.gossip.take_rebroadcast_due(now) {
