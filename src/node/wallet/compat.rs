@@ -244,7 +244,7 @@ impl WalletTx {
     }
 }
 
-/// Returns the wallet name for a file in [`wallets_dir`]. Returns `None` if it is not a wallet
+/// Returns the wallet name for a file in [`super::wallets_dir`]. Returns `None` if it is not a wallet
 /// file's name, or if the wallet name contains `/` and so differs from the file's stem.
 #[must_use]
 pub fn name_of_file(path: &Path) -> Option<&str> {
