@@ -1,7 +1,7 @@
 // The numbers that people type.
 
 import assert from "node:assert/strict";
-import { asciiDigits, parseDecimal } from "../../src/pages/assets/common/numbers.js";
+import { ambiguity, asciiDigits, parseDecimal } from "../../src/pages/assets/common/numbers.js";
 import { numberField } from "../../src/pages/assets/common/widgets.js";
 import { test } from "./support.mjs";
 
@@ -18,6 +18,13 @@ test("number has at most one separator, of any keyboard", () => {
   assert.deepEqual([parseDecimal(".5"), parseDecimal("۲.")], ["0.5", "2"]);
   for (const text of ["", ".", "-1", "1e3", "2²", "1 0", "1,000.5", "١٬٠٠٠", "0.000000001"])
     assert.equal(parseDecimal(text), null, text);
+});
+
+test("separator that may be one of thousands is not guessed", () => {
+  for (const text of ["1,000", "1.000", "12,500"]) assert.equal(parseDecimal(text), null, text);
+  assert.match(ambiguity("12,500"), /12500 or 12,5000/);
+  for (const text of ["12,5000", "0,125", "1.125"])
+    assert.equal(Number(parseDecimal(text, 3)), Number(text.replace(",", ".")));
 });
 
 test("field enforces its limits", () => {

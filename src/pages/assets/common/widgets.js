@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { tr } from "./language.js";
-import { parseDecimal } from "./numbers.js";
+import { ambiguity, parseDecimal } from "./numbers.js";
 
 /**
  * @typedef {import("../model/view.js").View} View
@@ -83,7 +83,7 @@ export function actionForm(view, label, toAction, ...fields) {
     const form = /** @type {HTMLFormElement} */ (event.target);
     const data = new FormData(form);
     for (const { name, value, inputMode } of form.querySelectorAll("input"))
-      if (inputMode === "decimal") data.set(name, parseDecimal(value) ?? value);
+      if (inputMode === "decimal") data.set(name, parseDecimal(value)?.replace(/\.0+$/, "") ?? value);
     view.act(toAction(Object.fromEntries([...data].map(([name, value]) => [name, String(value)]))));
   };
   return h(
@@ -104,7 +104,8 @@ function numberInput(props, { min = 0, max = Infinity, decimals = 8 } = {}) {
   /** @param {{target: HTMLInputElement}} event */
   const oninput = ({ target }) => {
     const number = Number(parseDecimal(target.value, decimals) ?? NaN);
-    target.setCustomValidity(!target.value || (number >= min && number <= max) ? "" : advice);
+    const isValid = !target.value || (number >= min && number <= max);
+    target.setCustomValidity(isValid ? "" : (ambiguity(target.value) ?? advice));
   };
   return h("input", { inputmode: "decimal", autocomplete: "off", oninput, ...props });
 }

@@ -2,7 +2,7 @@
 
 import { byId, h } from "../common/dom.js";
 import { tr, trLater, trParts } from "../common/language.js";
-import { parseDecimal } from "../common/numbers.js";
+import { ambiguity, parseDecimal } from "../common/numbers.js";
 import { coins } from "../pictures/parts.js";
 import { button, card, dotOf, outcome, shownName, typed, who } from "./widgets.js";
 
@@ -251,6 +251,8 @@ export class PayForm {
     const fee = this.#rival ? undefined : this.fee;
     const { confirmed = "0", pending = "0" } = me.balance ?? {};
     if (to === undefined) return reject(tr("Tap the name of the person you want to pay."));
+    const advice = ambiguity(this.#text.amount);
+    if (advice) return reject(advice);
     if (!amount || !Number(amount))
       return reject(tr("Enter an amount above 0, such as 2 or 0.5, with at most 8 decimals."));
     if (!this.#rival && satoshis(amount) + (satoshis(fee) || 1) > spendable(me)) {
