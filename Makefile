@@ -185,7 +185,7 @@ calibrate: ## Check the symmetry, intervals and theories of results, in CASES (3
 	@deploy/setup tests
 	$(CARGO) test $(call only,lab) --lib calibration::examples
 	QUARRY_CALIBRATE_CASES=$(or $(CASES),320) QUARRY_CALIBRATE_FIRST=$(or $(FIRST),1) \
-	  $(CARGO) test $(call only,lab) --lib -- --ignored --nocapture statistics_are_calibrated
+	  $(CARGO) test $(call only,lab) --lib -- --ignored --nocapture _calibrated
 
 chaos: chaos-network chaos-payments chaos-dashboard chaos-class chaos-jobs ## Run the random walks and the parallel CI jobs
 

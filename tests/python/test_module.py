@@ -78,6 +78,15 @@ def test_each_plot_of_a_report_is_a_file():
     assert float(ticks["10"]) == (float(ticks["1"]) + float(ticks["100"])) / 2
 
 
+def test_limits_are_printed_once_and_kept(capsys):
+    settings = {"blocks": 100, "latency": "1s", "alpha": [0.3, 0.4]}
+    experiment = quarry_lab.run("selfish-mining", simulate=True, set=settings)
+    printed = capsys.readouterr().err
+    for part in ("without links", "share their seeds", "theory of revenue", "too few samples"):
+        assert part in " ".join(experiment.limits)
+    assert all(printed.count(text) == 1 for text in experiment.limits)
+
+
 def test_warning_of_all_runs_is_given_once():
     with pytest.warns(QuarryWarning, match="^gamma had no effect") as caught:
         simulate(SHORT, set={"gamma": 0.5}, repeat=3)

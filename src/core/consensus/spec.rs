@@ -155,6 +155,23 @@ impl ChainSpec {
         self.max_block_size.min(MAX_TX_SIZE)
     }
 
+    /// Warns of a half-life with which the mean interval can miss the target spacing by more than 1 %.
+    #[doc(hidden)]
+    pub fn half_life_warning(&self) -> Option<String> {
+        /// Each block truncates the target by 2^-16 on average at worst, and only slower blocks undo that.
+        const MAX_SPACINGS: u32 = 500;
+        let Retarget::Exponential { half_life, .. } = self.retarget else {
+            return None;
+        };
+        let (spacing, limit) = (
+            self.target_spacing,
+            self.target_spacing.saturating_mul(MAX_SPACINGS),
+        );
+        (half_life > limit).then(|| format!("with a half_life of {half_life} s, rounding errors of the target add up, so the mean \
+                 block interval can miss {spacing} s by more than 1 %; a chain with a half_life of \
+                 at most {limit} s keeps it"))
+    }
+
     /// The chain ID: the SHA-256 of a canonical serialization of all fields.
     pub fn chain_id(&self) -> ChainId {
         ChainId::from_bytes(sha256(self.canonical_form().as_bytes()))

@@ -5,7 +5,7 @@ use icu_properties::props::{
     DefaultIgnorableCodePoint, GraphemeBase, JoinControl, VariationSelector,
 };
 use itertools::Itertools;
-use quarry_sim::model::names::{MAX_NAME_LENGTH, check_name};
+use quarry_sim::model::names::{MAX_STUDENT_NAME_LENGTH, check_name};
 use unicode_normalization::UnicodeNormalization;
 use unicode_security::skeleton;
 
@@ -40,8 +40,8 @@ pub(super) fn tidy_name(name: &str) -> Result<String, Rejection> {
     let problem =
         if !bare.contains(|c| c != ' ' && CodePointSetData::new::<GraphemeBase>().contains(c)) {
             "Enter a name.".to_owned()
-        } else if name.chars().count() > MAX_NAME_LENGTH {
-            format!("A name can have at most {MAX_NAME_LENGTH} characters.")
+        } else if name.chars().count() > MAX_STUDENT_NAME_LENGTH {
+            format!("A name can have at most {MAX_STUDENT_NAME_LENGTH} characters.")
         } else if check_name(&bare).is_err() || bare.parse::<usize>().is_ok() {
             "A name cannot be a number, and cannot have a comma or a control character.".to_owned()
         } else {

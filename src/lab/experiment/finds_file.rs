@@ -1,6 +1,5 @@
 //! Reads the file of `--finds`, in the forms in which spreadsheets save a CSV file.
 
-use std::collections::HashMap;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -8,13 +7,15 @@ use std::time::Duration;
 
 use csv::StringRecord;
 use indexmap::IndexMap;
+use itertools::Itertools;
 use quarry_core::util::format;
 use quarry_core::util::input::{clean, read_text};
 use quarry_sim::error::LabError;
-use quarry_sim::model::config::LabNodeConfig;
+use quarry_sim::model::names::NodeNames;
 use quarry_sim::model::spreadsheet::{decimal_mark, number, shown};
 use quarry_sim::model::table::{LineError, Table};
 use quarry_sim::report::state::digest;
+use quarry_sim::scenario::{Numbers, Scenario};
 use quarry_sim::simulator::GivenFind;
 
 const TIME: &str = "found_at";
@@ -25,6 +26,18 @@ const MAX_BYTES: u64 = 256 << 20;
 const MAX_FINDS: usize = 10_000_000;
 /// The latest time, in seconds. The simulator's clock ends soon after it.
 const MAX_SECONDS: f64 = 4e12;
+/// The first find comes this many mean intervals after the start only if the times have another origin.
+const LATE_START: u32 = 30;
+
+/// Reads a whole number, which a spreadsheet may show with decimals.
+fn whole(text: &str) -> Option<usize> {
+    let text = clean(text);
+    let (digits, zeros) = text.split_once(['.', ',']).unwrap_or((text, ""));
+    digits
+        .parse()
+        .ok()
+        .filter(|_| zeros.bytes().all(|byte| byte == b'0'))
+}
 
 /// The finds of a file, whose miners are not yet nodes of a scenario.
 #[derive(Debug)]
@@ -114,38 +127,25 @@ impl FindsFile {
         digest(bytes)
     }
 
-    /// The node number of each of `self.miners`.
-    pub(super) fn numbers(&self, nodes: &[LabNodeConfig]) -> Result<Vec<usize>, LabError> {
-        let names = nodes.iter().map(|node| node.name.to_ascii_lowercase());
-        let by_name: HashMap<_, _> = names.zip(1..).collect();
-        let find = |text: &str| {
-            let named = by_name.get(&text.to_ascii_lowercase()).copied();
-            // A spreadsheet may show a whole number with decimals.
-            let (whole, zeros) = text.split_once(['.', ',']).unwrap_or((text, ""));
-            let number = whole
-                .parse()
-                .ok()
-                .filter(|_| zeros.bytes().all(|byte| byte == b'0'));
-            named.or(number.filter(|number| (1..=nodes.len()).contains(number)))
-        };
+    /// The node of each of `self.miners`.
+    fn resolve(&self, names: &NodeNames, numbers: Numbers) -> Result<Vec<usize>, LabError> {
         let resolve = |(miner, line): (&String, &u64)| {
             // Quarry's own files have a `'` before a name that starts like a formula.
-            let unguarded = || find(clean(miner).strip_prefix('\'')?);
-            let found = find(miner)
-                .or_else(|| find(clean(miner)))
-                .or_else(unguarded);
+            let unguarded = clean(miner).strip_prefix('\'').unwrap_or(miner);
+            let mut spellings = [miner, clean(miner), unguarded].into_iter();
+            let found = spellings.find_map(|text| {
+                names
+                    .named(text)
+                    .or_else(|| numbers.node(whole(text)?, names))
+            });
             found.ok_or_else(|| {
-                let names = Vec::from_iter(nodes.iter().take(5).map(|node| node.name.as_str()));
+                let examples = names.iter().take(5).join(", ");
+                let more = if names.len() > 5 { ", …" } else { "" };
                 let message = format!(
-                    "unknown miner {}: expected the number or the name of one of the {} ({}{})",
+                    "unknown miner {}: expected the number or the name of one of the {} \
+                     ({examples}{more})",
                     shown(miner),
-                    format::count(nodes.len(), "node"),
-                    names.join(", "),
-                    if nodes.len() > names.len() {
-                        ", …"
-                    } else {
-                        ""
-                    }
+                    format::count(names.len(), "node")
                 );
                 self.error((*line, message))
             })
@@ -153,9 +153,53 @@ impl FindsFile {
         self.miners.iter().map(resolve).collect()
     }
 
-    /// The finds for a scenario with these nodes.
-    pub(super) fn for_nodes(&self, nodes: &[LabNodeConfig]) -> Result<Arc<[GivenFind]>, LabError> {
-        let numbers = self.numbers(nodes)?;
+    /// The same with the numbers of the scenario's graph files, and a warning if they can be positions.
+    fn nodes(&self, scenario: &Scenario) -> Result<(Vec<usize>, Option<&'static str>), LabError> {
+        const AS_LABELS: &str = "the numbers of the miners were read as in the graph's files, and \
+            not as positions from 1; write names such as n3 to be sure";
+        const AS_POSITIONS: &str = "the numbers of the miners were read as positions from 1, \
+            because the graph's files lack one of them; write names such as n3 to be sure";
+        let names = NodeNames::of(&scenario.config)?;
+        match [scenario.inputs.numbers, Numbers::default()]
+            .map(|numbers| self.resolve(&names, numbers))
+        {
+            [Ok(labels), Ok(positions)] if labels != positions => Ok((labels, Some(AS_LABELS))),
+            [Err(_), Ok(positions)] => Ok((positions, Some(AS_POSITIONS))),
+            [labels, _] => Ok((labels?, None)),
+        }
+    }
+
+    /// Checks the miners against a scenario, and returns what may be a mistake in the file.
+    pub(super) fn warnings(&self, scenario: &Scenario) -> Result<Vec<String>, LabError> {
+        let (nodes, warning) = self.nodes(scenario)?;
+        let mut warnings: Vec<_> = warning.into_iter().map(str::to_owned).collect();
+        let simultaneous = self
+            .finds
+            .chunk_by(|a, b| a.0 == b.0)
+            .filter(|finds| finds.len() > 1);
+        let mut repeated =
+            simultaneous.filter(|finds| !finds.iter().map(|(_, miner)| nodes[*miner]).all_unique());
+        warnings.extend(repeated.next().map(|finds| format!("several rows have the same time and miner, first at {} s, and each became a block; \
+                 remove the rows that are duplicates", finds[0].0.as_secs_f64())));
+        let (first, last) = (self.finds[0].0, self.finds[self.finds.len() - 1].0);
+        let interval = ((last - first) / self.count())
+            .max(scenario.config.block_time.unwrap_or(Duration::from_secs(1)));
+        if first / LATE_START > interval {
+            warnings.push(format!(
+                "the first find is at {} s, and that wait counts in the mean interval and in all \
+                 rates; if these are Unix times, subtract the time of the start",
+                first.as_secs_f64()
+            ));
+        }
+        Ok(warnings
+            .iter()
+            .map(|text| format!("in the file of finds, {text}"))
+            .collect())
+    }
+
+    /// The finds with the nodes of a scenario.
+    pub(super) fn for_scenario(&self, scenario: &Scenario) -> Result<Arc<[GivenFind]>, LabError> {
+        let (numbers, _) = self.nodes(scenario)?;
         let find = |&(time, miner): &(Duration, usize)| GivenFind {
             time,
             miner: numbers[miner],
@@ -166,19 +210,51 @@ impl FindsFile {
 
 #[cfg(test)]
 mod tests {
+    use quarry_sim::model::config::BackendKind;
+    use quarry_sim::scenario::Source;
+
     use super::*;
+
+    fn scenario(text: &str) -> Scenario {
+        let source = Source {
+            name: "test".to_owned(),
+            text: format!("end.blocks = 1\n{text}").into(),
+        };
+        Scenario::from_source(&source, &[], &[], BackendKind::Simulator).unwrap()
+    }
+
+    #[test]
+    fn miner_has_the_number_of_the_graph_and_a_doubt_causes_a_warning() {
+        let graph = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&graph, "0 1\n1 2").unwrap();
+        let scenario = scenario(&format!("network.links = {:?}", graph.path()));
+        for (rows, name, warning) in [
+            ("1,0\n2,1", "n0", ""),
+            ("1,n1\n1,n2", "n1", ""),
+            ("1,1", "n1", "as in the graph's files"),
+            ("1,1\n2,3", "n0", "read as positions"),
+            ("1,0\n1,1\n1,n0", "n0", "duplicates"),
+            ("1700000000,0\n1700000600,0", "n0", "Unix times"),
+        ] {
+            let file = FindsFile::parse(String::new(), &format!("found_at,miner\n{rows}")).unwrap();
+            let miner = file.for_scenario(&scenario).unwrap()[0].miner;
+            assert_eq!(scenario.config.nodes[miner - 1].name, name, "{rows}");
+            let found = file.warnings(&scenario).unwrap().concat();
+            assert!(
+                found.contains(warning) && found.is_empty() == warning.is_empty(),
+                "{rows}: {found}"
+            );
+        }
+    }
 
     /// The finds as `microseconds:miner`, or the error.
     fn read(bytes: impl AsRef<[u8]>) -> String {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("finds.csv");
         fs::write(&path, bytes).unwrap();
-        let nodes = ["alice", "=bob", "#c"].map(|name| LabNodeConfig {
-            name: name.to_owned(),
-            share: 0.0,
-        });
+        let scenario = scenario("node = [{ name = 'alice' }, { name = '=bob' }, { name = '#c' }]");
         let text = |find: &GivenFind| format!("{}:{}", find.time.as_micros(), find.miner);
-        match FindsFile::read(&path).and_then(|file| file.for_nodes(&nodes)) {
+        match FindsFile::read(&path).and_then(|file| file.for_scenario(&scenario)) {
             Ok(finds) => Vec::from_iter(finds.iter().map(text)).join(" "),
             Err(error) => error.to_string(),
         }

@@ -103,9 +103,6 @@ impl Plan {
         if self.notes.is_empty() {
             self.notes.extend(remarks::earlier_end(&scenario));
         }
-        if let Some(finds) = &self.finds {
-            finds.numbers(&scenario.config.nodes)?;
-        }
         let (blocks, limit) = (scenario.expected_blocks(), scenario.max_simulated_blocks());
         if self.is_simulated() && blocks > limit {
             return Err(LabError::invalid(format!(
@@ -149,9 +146,13 @@ impl Plan {
         let combination = index / self.request.repeat;
         let repeat = (index % self.request.repeat) as u64;
         self.scenario(combination, repeat).or_else(|_| {
-            // The file names a link that this seed's random topology lacks.
             let mut first = self.scenario(combination, 0)?;
             first.config.seed += repeat;
+            first.inputs.warnings.push(
+                "this repeat has the network of the first, because the scenario does not fit the \
+                 links of its own seed; give each link that the scenario names `up = true`"
+                    .to_owned(),
+            );
             Ok(first)
         })
     }
@@ -188,6 +189,8 @@ impl Plan {
         }
         if let Some(finds) = &self.finds {
             scenario.end_after_finds(finds.count())?;
+            let warnings = finds.warnings(&scenario)?;
+            scenario.inputs.warnings.extend(warnings);
         }
         Ok(scenario)
     }
@@ -268,7 +271,7 @@ impl Plan {
         settings: &Settings,
         progress: &mut dyn Progress,
     ) -> Result<(Results, RunSummary), LabError> {
-        let finds = (self.finds.as_ref()).map(|finds| finds.for_nodes(&scenario.config.nodes));
+        let finds = (self.finds.as_ref()).map(|finds| finds.for_scenario(scenario));
         let settings = Settings {
             finds: finds.transpose()?,
             ..settings.clone()

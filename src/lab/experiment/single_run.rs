@@ -9,6 +9,7 @@ use quarry_sim::model::backend::{Backend, LiveNetwork};
 use quarry_sim::model::config::BackendKind;
 use quarry_sim::model::load::Load;
 use quarry_sim::report::analysis::Analysis;
+use quarry_sim::report::limits::limits;
 use quarry_sim::report::record_level::RecordLevel;
 use quarry_sim::report::run::{Results, Run, Totals};
 use quarry_sim::report::run_files::RunFiles;
@@ -178,6 +179,7 @@ pub(super) fn run_into(
         totals: Totals::new(scenario, &seen),
         checksum: (backend == BackendKind::Simulator).then(|| seen.tally().checksum),
         warnings,
+        limits: limits(scenario, &seen),
     };
     let run = Run {
         scenario,

@@ -123,7 +123,15 @@ impl Session {
         let had_students = lab.students_dir().exists();
         let backend = (!is_attached).then_some(config.backend);
         let materials = settings.materials;
-        materials.notes.iter().for_each(|text| note(text));
+        let warnings = program
+            .scenario
+            .iter()
+            .flat_map(|scenario| &scenario.inputs.warnings);
+        materials
+            .notes
+            .iter()
+            .chain(warnings)
+            .for_each(|text| note(text));
         let course = Course::new(
             settings.home,
             program.scenario.clone(),

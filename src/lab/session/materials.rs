@@ -90,6 +90,13 @@ impl Materials {
         let load = |backend| Scenario::load(&path.to_string_lossy(), &[], &[], backend);
         let error = match load(backend) {
             Ok(lesson) => {
+                self.notes.extend(
+                    lesson
+                        .inputs
+                        .warnings
+                        .iter()
+                        .map(|text| format!("{}: {text}", path.display())),
+                );
                 self.lessons.push(lesson.clone());
                 return Ok(lesson);
             }

@@ -175,6 +175,9 @@ impl Starting<'_> {
         let users = self.rpc_users()?;
         if !is_restart {
             self.resume_mock_time();
+            if let Some(warning) = self.config.spec.half_life_warning() {
+                log::warn!("{warning}");
+            }
             // Before any request is handled, so that no client sees the accounts without coins.
             self.fund_test_accounts().await?;
         }

@@ -99,6 +99,18 @@ class Experiment:
                 yield {"run": run.get("directory", "run-1"), **values}, run
 
     @property
+    def limits(self) -> list[str]:
+        """The limits of the model that apply, the caveats of theories, and main results with too few samples."""
+        texts = list(self.summary.get("limits", []))
+        for _, point in self._points():
+            for index, (name, found) in enumerate(point["measurements"].items()):
+                if caveat := found.get("theory_caveat"):
+                    texts.append(f"A theory of {name.partition('.')[0]} {caveat}.")
+                if index == 0 and found.get("too_few_samples"):
+                    texts.append(f"A value of {name} has too few samples.")
+        return list(dict.fromkeys(texts))
+
+    @property
     def report(self) -> Path:
         """The path of `report.html`."""
         return self._file("report.html")

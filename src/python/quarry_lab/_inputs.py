@@ -96,6 +96,8 @@ def csv_text(keys: Sequence[str], rows: Sequence[Any]) -> str:
     def cell(value: object) -> object:
         if isinstance(value, str) and value.startswith(("=", "+", "-", "@", "#")):
             return "'" + value
+        if not isinstance(value, str) and str(value) in ("nan", "<NA>", "NaT"):
+            return None
         return scalar(value) if isinstance(value, timedelta) else value
 
     names = [name for name in dict.fromkeys(name for row in rows for name in row[-1]) if str(name).lower() not in keys]

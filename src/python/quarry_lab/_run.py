@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shutil
+import sys
 import tempfile
 import warnings
 import weakref
@@ -47,7 +48,7 @@ def run(
         graph: A NetworkX graph, which gives the nodes and the links. Its node 17 gets the name `n17`.
         strategy: The command of each node that follows an external program.
         out: The directory for the files. By default, it is temporary, and lasts as long as the returned object.
-        progress: Whether to show the progress and notes on standard error.
+        progress: Whether to show the progress, the notes and the limits on standard error.
 
     Raises:
         ScenarioError: The scenario or an argument is invalid.
@@ -82,6 +83,8 @@ def run(
         experiment = Experiment(directory.absolute(), json.loads(outcome.output))
         experiment._is_temporary = is_temporary
         weakref.finalize(experiment, cleanup.pop_all().close)
+    for text in experiment.limits if progress else []:
+        print(f"limit: {text}", file=sys.stderr)
     for text in (outcome.warnings + warnings_of(experiment.summary))[:MAX_WARNINGS]:
         warnings.warn(text, QuarryWarning, stacklevel=2)
     if outcome.code != 0:

@@ -11,8 +11,10 @@ use super::config::{LabConfig, MAX_LISTED_NODES, NodeGroup};
 use super::values::NodeRef;
 use crate::error::LabError;
 
-/// Maximum length of a node's name, in characters.
-pub const MAX_NAME_LENGTH: usize = 32;
+/// Maximum length of a node's name, in characters. It allows a public key with an onion address.
+pub(crate) const MAX_NAME_LENGTH: usize = 256;
+/// The same for a student, whose name must fit on a phone.
+pub const MAX_STUDENT_NAME_LENGTH: usize = 32;
 
 /// How many groups, and how many ranges of each, a message about a large network lists.
 const MAX_LISTED: usize = 5;
@@ -42,6 +44,11 @@ pub const fn color(number: usize) -> &'static str {
     COLORS[(number - 1) % COLORS.len()]
 }
 
+/// Whether a text looks like a number or a range of nodes.
+pub(crate) fn is_numeric(text: &str) -> bool {
+    text.chars().all(|c| c.is_ascii_digit() || c == '-')
+}
+
 pub fn check_name(name: &str) -> Result<(), LabError> {
     let fault = if !(1..=MAX_NAME_LENGTH).contains(&name.chars().count()) {
         format!("must have 1 to {MAX_NAME_LENGTH} characters")
@@ -49,12 +56,12 @@ pub fn check_name(name: &str) -> Result<(), LabError> {
         "must have no comma, control character or surrounding space".to_owned()
     } else if name.chars().any(is_direction_mark) {
         "must have no character that changes the direction of text".to_owned()
-    } else if name.chars().all(|c| c.is_ascii_digit() || c == '-') {
+    } else if is_numeric(name) {
         "would be read as node numbers".to_owned()
     } else {
         return Ok(());
     };
-    let name: String = name.chars().take(2 * MAX_NAME_LENGTH).collect();
+    let name: String = name.chars().take(2 * MAX_STUDENT_NAME_LENGTH).collect();
     Err(LabError::invalid(format!("node name {name:?} {fault}")))
 }
 
@@ -77,7 +84,7 @@ impl Deref for NodeNames {
 }
 
 impl NodeNames {
-    pub(crate) fn of(config: &LabConfig) -> Result<Self, LabError> {
+    pub fn of(config: &LabConfig) -> Result<Self, LabError> {
         let mut names = Self::default();
         names.index.reserve(config.nodes.len());
         for node in &config.nodes {
@@ -124,7 +131,11 @@ impl NodeNames {
     /// Returns `wanted` if no node or group has that name, and otherwise a variant such as `Ada (2)`.
     /// The name of the node `except` counts as free.
     pub(crate) fn free_variant(&self, wanted: &str, except: Option<usize>) -> String {
-        let stem = String::from_iter(wanted.chars().take(MAX_NAME_LENGTH - " (999)".len()));
+        let stem = String::from_iter(
+            wanted
+                .chars()
+                .take(MAX_STUDENT_NAME_LENGTH - " (999)".len()),
+        );
         let numbered = (2..=self.index.len() + 2).map(|number| format!("{stem} ({number})"));
         let is_free = |name: &String| {
             let used = self.index.get(&name.to_ascii_lowercase());
@@ -179,7 +190,7 @@ impl NodeNames {
     }
 
     /// Returns the number of the node with this name, which can be that of a group of one.
-    pub(crate) fn named(&self, name: &str) -> Option<usize> {
+    pub fn named(&self, name: &str) -> Option<usize> {
         let nodes = self.index.get(&name.to_ascii_lowercase())?;
         (nodes.start() == nodes.end()).then_some(*nodes.start())
     }

@@ -37,6 +37,14 @@ pub fn shown(cell: &str) -> String {
     format!("{:?}", String::from_iter(cell.chars().take(40)))
 }
 
+/// Whether a cell says that there is no value, as people, R, pandas, Julia and databases write that.
+pub(crate) fn is_missing(cell: &str) -> bool {
+    const MARKS: [&str; 13] = [
+        "", "-", "–", "—", "NA", "N/A", "<NA>", "NaN", "NaT", "None", "NULL", "\\N", "missing",
+    ];
+    MARKS.iter().any(|mark| mark.eq_ignore_ascii_case(cell))
+}
+
 /// Whether a cell is a spreadsheet's error in any language, such as `#N/A`, `#WERT!` or `#####`.
 fn is_error(cell: &str) -> bool {
     clean(cell).strip_prefix('#').is_some_and(|name| {

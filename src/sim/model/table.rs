@@ -20,6 +20,16 @@ pub struct Table<'a> {
 }
 
 impl<'a> Table<'a> {
+    /// A table whose text has only the rows, with commas.
+    pub(crate) const fn with_headings(text: &'a str, headings: Vec<String>) -> Self {
+        Self {
+            text,
+            delimiter: b',',
+            line: 0,
+            headings,
+        }
+    }
+
     /// Finds the header, and returns the index of each required column. Such a column can have several
     /// names, of which the first that the header has counts.
     pub fn find<const N: usize>(
@@ -104,7 +114,7 @@ impl<'a> Table<'a> {
     }
 }
 
-fn columns_named(headings: &[String], names: &[&str]) -> Vec<usize> {
+pub(crate) fn columns_named(headings: &[String], names: &[&str]) -> Vec<usize> {
     let columns = |name: &&str| -> Vec<_> {
         let is_named = |at: &usize| {
             headings[*at]

@@ -14,6 +14,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 
+use super::names::MAX_NAME_LENGTH;
+
 /// The JSON Schema of a value that is read from its text.
 pub(crate) struct NumberOrString;
 
@@ -100,7 +102,7 @@ impl FromStr for NodeRef {
     fn from_str(text: &str) -> Result<Self, String> {
         match text.trim() {
             "" => Err("expected a node's number or name".to_owned()),
-            text => Ok(Self(text.chars().take(80).collect())),
+            text => Ok(Self(text.chars().take(MAX_NAME_LENGTH).collect())),
         }
     }
 }

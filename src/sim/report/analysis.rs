@@ -6,6 +6,7 @@ use super::assumptions::{
     Conditions, OF_GAMMA, OF_INTERVAL, OF_RACE, OF_REVENUE, OF_SHARE, OF_STALE_RATE,
 };
 use super::comparison::{self, Comparison};
+use super::limits::GIVEN_TIES;
 use super::measurement::{
     GAMMA, MEAN_INTERVAL, MODEL_AGREEMENT, Measurement, Prominence, REORG_RATE_PREFIX, REVENUE,
     SHARE_PREFIX, TRAFFIC_RATE, Unit, find, headline,
@@ -81,9 +82,18 @@ impl Analysis {
         measurements.extend(miner_results::measure(&run, &sampling));
         measurements.extend(tally.reorg_rates().map(|(depth, sample)| {
             let label = format!("Reorg events of depth {depth} or more");
+            let key = format!("{REORG_RATE_PREFIX}{depth}");
+            let rate = if depth < scenario.least_reorg_depth() {
+                Measurement {
+                    too_short: Some(GIVEN_TIES.to_owned()),
+                    ..Measurement::fraction(key, label, Sample::proportion(0, 0))
+                }
+            } else {
+                sampling.stale_rate(key, label, sample)
+            };
             Measurement {
                 prominence: Prominence::Reorgs,
-                ..sampling.stale_rate(format!("{REORG_RATE_PREFIX}{depth}"), label, sample)
+                ..rate
             }
         }));
         for measurement in &mut measurements {

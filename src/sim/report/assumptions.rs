@@ -70,6 +70,36 @@ enum Departure {
     Partial(String),
 }
 
+/// What the strategy `optimal` assumes and the run does not meet, if a node follows it.
+pub(super) fn unmet_by_optimal(scenario: &Scenario, seen: &Observations) -> Option<&'static str> {
+    let (model, roles) = (&scenario.config.model, &scenario.attackers);
+    let role = roles
+        .iter()
+        .find(|role| matches!(role.kind, Kind::Optimal { .. }))?;
+    // At γ = 0 the strategy starts no ties, so the ties of the run do not show whether it could win them.
+    let slowest = seen.arrival_delays.quantile(1.0 - NEGLIGIBLE);
+    let can_win_ties =
+        slowest.is_some_and(|delay| role.is_linked || delay >= model.reaction.as_secs_f64());
+    [
+        (
+            model.known_gamma().is_none() && can_win_ties,
+            "γ = 0 (the delays of this network can let an attacker win ties)",
+        ),
+        (
+            model.ties == TieRule::Uniform,
+            "that a late match wins no tie (with uniform ties it can)",
+        ),
+        (roles.len() > 1, "a single attacker"),
+        (!scenario.is_steady(), "that no step changes the network"),
+        (
+            scenario.config.retargeting == Retargeting::Quarry,
+            "that all blocks have the same work",
+        ),
+    ]
+    .into_iter()
+    .find_map(|(is_unmet, text)| is_unmet.then_some(text))
+}
+
 /// The conditions under which a run took place.
 pub(super) struct Conditions<'a> {
     pub(super) scenario: &'a Scenario,
@@ -176,6 +206,14 @@ impl Conditions<'_> {
                 self.relative_delay() <= NO_DELAY,
                 "delays below 0.1 % of the block time",
             ),
+            KnownGamma
+                if scenario
+                    .attackers
+                    .iter()
+                    .any(|role| matches!(role.kind, Kind::Optimal { .. })) =>
+            {
+                prefers(false, unmet_by_optimal(scenario, self.seen)?)
+            }
             // These strategies can also tie from behind, which only the uniform rule rewards.
             KnownGamma if config.model.ties == TieRule::Uniform => needs(
                 !scenario

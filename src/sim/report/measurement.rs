@@ -137,7 +137,9 @@ pub(super) fn reorg_rates(all: &[Measurement]) -> impl Iterator<Item = (u32, &Me
             found,
         ))
     });
-    rates.take_while_inclusive(|(_, found)| found.sample.value() > Some(0.0))
+    rates
+        .filter(|(_, found)| found.sample.size() > 0)
+        .take_while_inclusive(|(_, found)| found.sample.value() > Some(0.0))
 }
 
 /// Returns each measurement of some repeats as one.

@@ -6,7 +6,7 @@
 //! | `uncertainty`, `sampling` | the errors that a sample does not show, and their size in a run |
 //! | `measurement`, `analysis`, `miners`, `miner_results` | a measured value; the measurements of a run; its miners, and theirs |
 //! | `comparison` | a theory with the measured inputs |
-//! | `traffic`, `highlights`, `warnings` | the rate of payments; notable events; warnings |
+//! | `traffic`, `highlights`, `warnings`, `limits` | the rate of payments; notable events; likely mistakes; what the model leaves out |
 //! | `status`, `run`, `sweep` | the results of one run, and of several |
 //! | `summary`, `terminal` | those results as `summary.json`, and as lines of text |
 //! | `files`, `record_level`, `output`, `run_files`, `sweep_files`, `graph_files`, `plot_files` | the names of the files, and their writers |
@@ -24,6 +24,7 @@ pub mod directory;
 pub mod files;
 mod graph_files;
 pub mod highlights;
+pub mod limits;
 pub mod measurement;
 mod miner_results;
 mod miners;

@@ -1,6 +1,8 @@
 //! The parts of `report.html` that a run and a sweep share. A page has no scripts, and loads
 //! no other file.
 
+use std::borrow::Cow;
+
 use indexmap::IndexSet;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use quarry_core::util::{build, format};
@@ -11,9 +13,6 @@ use crate::model::config::BackendKind;
 use crate::scenario::Scenario;
 
 const STYLE: &str = concat!(include_str!("plot.css"), include_str!("report.css"));
-
-pub(super) const RANDOM_NETWORK: &str = "The seed draws the links or the regions. The intervals of one \
-    run hold for its own network, and those of --repeat for the mean of all such networks.";
 
 /// Maximum number of warnings at the top of a page.
 const MAX_WARNINGS: usize = 12;
@@ -67,9 +66,6 @@ pub(super) fn document(
                 @if let Some(finds) = scenario.given_finds {
                     p.banner { strong { "Given finds. " } "A file gives the time and the miner of " (format::count(finds, "block")) ". It replaces the scenario's block time, shares and [end], but the theory assumes the values of the scenario." }
                 }
-                @if scenario.has_random_network {
-                    p.banner { strong { "Random network. " } (RANDOM_NETWORK) }
-                }
                 (body)
                 details.card { summary { "The scenario file" } pre { (scenario.source.text) } }
                 footer.muted {
@@ -78,8 +74,7 @@ pub(super) fn document(
                         BackendKind::Simulator => "These results come from the simulator, and all times are virtual. The same seed gives the same results. ",
                     }
                     "Every interval has the 95 % level, so one correct theory in twenty lies outside by chance. "
-                    "Within a run, stale rate and revenue take the cycles between moments of agreement as their independent samples. "
-                    "Shaped links have no TCP slow start and lose no packets, so large blocks arrive earlier than on a real link."
+                    "Within a run, stale rate and revenue take the cycles between moments of agreement as their independent samples."
                 }
             } }
         }
@@ -109,6 +104,15 @@ pub(super) fn warnings(texts: &[String]) -> Markup {
                 @if texts.len() > MAX_WARNINGS { p.muted { "summary.json lists all " (texts.len()) " warnings." } }
             }
         }
+    }
+}
+
+pub(super) fn limits(texts: &[Cow<'_, str>]) -> Markup {
+    html! {
+        @if !texts.is_empty() { section.card {
+            h2 { "Limits of these results" }
+            ul { @for text in texts { li { (text) } } }
+        } }
     }
 }
 

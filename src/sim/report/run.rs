@@ -1,5 +1,6 @@
 //! The results of one run.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
@@ -54,7 +55,7 @@ pub struct Totals {
     #[schemars(with = "BTreeMap<String, f64>")]
     pub(super) delay_percentiles: BTreeMap<u8, f64>,
     /// The number of [reorg events](statistics.md#reorg-events), by their depth. Each counts once,
-    /// however many nodes took part.
+    /// however many nodes took part. The depths that a given `gamma` distorts are left out.
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, usize>")]
     pub(super) reorg_events: BTreeMap<u32, usize>,
@@ -80,7 +81,11 @@ impl Totals {
                 .unwrap_or_default(),
             mean_delay: seen.arrival_delays.mean(),
             delay_percentiles: PERCENTILES.into_iter().filter_map(percentile).collect(),
-            reorg_events: seen.tally().reorg_events.by_depth,
+            reorg_events: seen
+                .tally()
+                .reorg_events
+                .by_depth
+                .split_off(&scenario.least_reorg_depth()),
         }
     }
 }
@@ -111,6 +116,8 @@ pub struct Results {
     pub overload: Option<String>,
     pub totals: Totals,
     pub warnings: Vec<String>,
+    #[serde(default)]
+    pub limits: Vec<Cow<'static, str>>,
     /// Identifies the blocks of a simulated run.
     pub checksum: Option<u64>,
 }

@@ -1,5 +1,7 @@
 //! `report.html` of one run.
 
+use std::collections::HashMap;
+
 use maud::{Markup, html};
 use quarry_core::util::format;
 use quarry_core::util::units::format_duration;
@@ -11,7 +13,7 @@ use super::measurement::{
     Unit, find,
 };
 use super::miners::miners;
-use super::page::{agreement, document, measurements, reorg_events, verdict, warnings};
+use super::page::{agreement, document, limits, measurements, reorg_events, verdict, warnings};
 use super::plot::Plot;
 use super::run::{Results, Run};
 use super::run_plots::{
@@ -53,8 +55,13 @@ fn comparison(analysis: &Analysis, mut show: impl FnMut(Plot) -> Markup) -> Opti
 
 /// What has become of the blocks of each group, and of each node outside the groups.
 fn miner_table(config: &LabConfig, seen: &Observations, analysis: &Analysis) -> Markup {
+    let by_key: HashMap<_, _> = analysis
+        .measurements
+        .iter()
+        .map(|found| (&found.key, found))
+        .collect();
     let cell = |prefix: &str, name: &str| {
-        let found = find(&analysis.measurements, &format!("{prefix}{name}"));
+        let found = by_key.get(&format!("{prefix}{name}")).copied();
         html! { td { @if let Some(found) = found { (found.value()) br; span.muted { (found.interval()) } @if found.too_few_samples().is_some() { br; (agreement(found, "")) } } @else { "–" } } }
     };
     html! {
@@ -135,6 +142,7 @@ pub(super) fn render(run: &Run<'_>) -> (Markup, Vec<Plot>) {
         }
         @if let Some(explanation) = analysis.explanation() { p.banner { (explanation) } }
         @if let Some(check) = analysis.cross_check(results.overload.is_some()) { p.banner { strong { "Cross-check. " } (check) } }
+        (limits(&results.limits))
         @if let Some(comparison) = comparison(analysis, &mut show) { (comparison) }
         @if seen.found > 0 { (block_tree::render(&config.groups, seen, &tally)) }
         @if !results.checks.is_empty() {

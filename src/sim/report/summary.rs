@@ -3,6 +3,7 @@
 //! The doc comments of the fields are the text of `docs/reference/lab.md`. The fields are written
 //! in the order of their declaration.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use indexmap::IndexMap;
@@ -95,6 +96,8 @@ pub struct RunSummary {
     load: LoadSummary,
     /// The run's [warnings](results.md#warnings), except the one about overload.
     warnings: Vec<String>,
+    /// The [limits of the model](results.md#limits) that apply to the run.
+    limits: Vec<Cow<'static, str>>,
 }
 
 impl RunSummary {
@@ -122,6 +125,7 @@ impl RunSummary {
             assertions: results.checks.clone(),
             overloaded: results.overload.is_some(),
             load: run.load.summary(),
+            limits: results.limits.clone(),
             warnings: results.warnings.clone(),
         }
     }
@@ -323,6 +327,8 @@ pub struct SweepSummary {
     /// The warnings of all runs. Each of them starts with the directory of its run. A further
     /// warning names each combination that the sweep did not reach, and each key that had no effect.
     warnings: Vec<String>,
+    /// The [limits of the model](results.md#limits) that apply to any of the runs.
+    limits: Vec<Cow<'static, str>>,
 }
 
 impl SweepSummary {
@@ -340,6 +346,7 @@ impl SweepSummary {
             swept: sweep.keys.clone(),
             points: sweep.points.iter().map(PointSummary::new).collect(),
             warnings: sweep.warnings(),
+            limits: sweep.limits(),
         }
     }
 }

@@ -1,8 +1,11 @@
 //! The results of several runs: a sweep over `--set` values, repeats, or both.
 
+use std::borrow::Cow;
+
 use indexmap::IndexMap;
 use itertools::Itertools;
 
+use super::limits::SHARED_SEEDS;
 use super::measurement::{Measurement, pool};
 use super::run::Results;
 use super::status::Status;
@@ -115,6 +118,17 @@ impl Sweep {
             );
         }
         warnings
+    }
+
+    /// Each limit that applies to any run, once.
+    pub(super) fn limits(&self) -> Vec<Cow<'static, str>> {
+        let simulated = self.runs().filter(|(_, _, run)| run.checksum.is_some());
+        let shares_seeds = !simulated.map(|(_, _, run)| run.seed).all_unique();
+        let of_runs = self.runs().flat_map(|(_, _, run)| &run.limits).unique();
+        of_runs
+            .cloned()
+            .chain(shares_seeds.then_some(SHARED_SEEDS.into()))
+            .collect()
     }
 
     /// The warnings of the sweep itself, and then those of all points.

@@ -59,7 +59,7 @@ fn totals_table(sweep: &Sweep) -> Markup {
                     td { (number(mean(at, |totals| Some(totals.difficulty)))) }
                 } } }
             } }
-            p.muted { "The delays and the difficulty are means over the repeats. Rows with the same seeds share their luck, so they tend to err in the same direction." }
+            p.muted { "The delays and the difficulty are means over the repeats." }
         }
     }
 }
@@ -113,11 +113,9 @@ pub(super) fn render(sweep: &Sweep) -> (Markup, Vec<Plot>) {
         @if sweep.runs().count() > MAX_ROWS {
             p.banner { "The tables and the list of runs end after " (MAX_ROWS) " rows. results.csv and runs.csv have all runs." }
         }
-        @if !scenario.has_random_network && sweep.points.iter().any(|at| at.scenario.has_random_network) {
-            p.banner { strong { "Random network. " } (page::RANDOM_NETWORK) }
-        }
         (page::warnings(&sweep.warnings()))
         .grid { @for plot in &plots { (plot.render()) } }
+        (page::limits(&sweep.limits()))
         @if !sweep.keys.is_empty() {
             @for (_, wanted) in shown { (table(sweep, &pooled, wanted)) }
             (totals_table(sweep))

@@ -1,22 +1,25 @@
 //! The results of a run or a sweep as lines of text for the terminal.
 
-use indexmap::IndexSet;
+use indexmap::{IndexMap, IndexSet};
 use quarry_core::util::format;
 
 use super::measurement::{TOO_FEW, Unit, featured};
-use super::page::RANDOM_NETWORK;
 use super::run::Run;
-use super::sweep::Sweep;
+use super::sweep::{Point, Sweep};
 
-/// Maximum number of warnings that are printed for a run, or for one point of a sweep.
-const MAX_PRINTED_WARNINGS: usize = 3;
+/// Maximum number of warnings that are printed for a run or a sweep.
+const MAX_PRINTED_WARNINGS: usize = 12;
 /// Maximum number of lines of results that are printed for a sweep.
 const MAX_LINES: usize = 100;
 
-/// The lines that show the latest of `warnings`, the latest first.
 fn warning_lines(warnings: &[String]) -> impl Iterator<Item = String> {
-    let latest = warnings.iter().rev().take(MAX_PRINTED_WARNINGS);
-    latest.map(|text| format!("warning: {text}"))
+    let more = (warnings.len() > MAX_PRINTED_WARNINGS)
+        .then(|| "… and more warnings, which summary.json lists".to_owned());
+    warnings
+        .iter()
+        .take(MAX_PRINTED_WARNINGS)
+        .map(|text| format!("warning: {text}"))
+        .chain(more)
 }
 
 /// The totals of a run, its main result, its assertions and its warnings.
@@ -41,11 +44,6 @@ pub fn run_lines(run: &Run<'_>) -> Vec<String> {
     };
     lines.extend(results.analysis.explanation().or_else(reason));
     lines.extend(shown);
-    lines.extend(
-        run.scenario
-            .has_random_network
-            .then(|| RANDOM_NETWORK.to_owned()),
-    );
     if seen.retargets() {
         let difficulty = results.totals.difficulty;
         lines.push(format!(
@@ -59,6 +57,7 @@ pub fn run_lines(run: &Run<'_>) -> Vec<String> {
             if check.passed { "passed" } else { "FAILED" }
         )
     }));
+    lines.extend(results.limits.iter().map(|text| format!("limit: {text}")));
     lines.extend(warning_lines(&results.warnings));
     lines.extend(
         results
@@ -69,9 +68,9 @@ pub fn run_lines(run: &Run<'_>) -> Vec<String> {
     lines
 }
 
-/// The main results and the warnings of each point of a sweep.
+/// The main results of each point of a sweep, and then its limits and warnings.
 pub fn sweep_lines(sweep: &Sweep) -> Vec<String> {
-    let mut lines: Vec<_> = warning_lines(&sweep.own_warnings()).collect();
+    let mut lines = Vec::new();
     let mut notes = IndexSet::new();
     for point in &sweep.points {
         let label = match sweep.keys.is_empty() {
@@ -91,7 +90,6 @@ pub fn sweep_lines(sweep: &Sweep) -> Vec<String> {
                 .collect();
             lines.push(format!("{label}  {found:#}{}", marks.concat()));
         }
-        lines.extend(warning_lines(&point.warnings()));
     }
     if lines.len() > MAX_LINES {
         let more = format::count(lines.split_off(MAX_LINES).len(), "more line");
@@ -99,5 +97,25 @@ pub fn sweep_lines(sweep: &Sweep) -> Vec<String> {
     }
     let numbered = (1..=2 * MAX_LINES).zip(notes);
     lines.extend(numbered.map(|(number, text)| format!("[{number}] {text}")));
+    lines.extend(sweep.limits().iter().map(|text| format!("limit: {text}")));
+    let mut runs: IndexMap<&String, Vec<&str>> = IndexMap::new();
+    for (_, directory, run) in sweep.runs() {
+        for text in &run.warnings {
+            runs.entry(text).or_default().push(directory);
+        }
+    }
+    let mut warnings = sweep.own_warnings();
+    warnings.extend(runs.iter().map(|(text, runs)| match runs.len() - 1 {
+        0 => format!("{}: {text}", runs[0]),
+        more => format!("{} and {more} more: {text}", runs[0]),
+    }));
+    warnings.extend(
+        sweep
+            .points
+            .iter()
+            .filter(|point| point.runs.is_empty())
+            .flat_map(Point::warnings),
+    );
+    lines.extend(warning_lines(&warnings));
     lines
 }

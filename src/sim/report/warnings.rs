@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use super::assumptions::unmet_by_optimal;
 use super::highlights::Highlights;
 use super::traffic::TrafficPeriods;
 use crate::model::config::{Model, Relay};
@@ -15,6 +16,9 @@ const FULL_MARGIN: usize = 700;
 /// With a longer median delay, as a fraction of the block time, many blocks are found before a tie
 /// has reached their miners.
 const MAX_DELAY_WITH_GAMMA: f64 = 0.05;
+/// That of the simulator's clock, in seconds.
+const RESOLUTION: f64 = 1e-6;
+const NEAR_LOWEST_DIFFICULTY: f64 = 1.0 / 200.0;
 
 /// Returns the distinct warnings of a run: those of the lab, then those about settings that did
 /// not have their effect. `varies_block_size` says whether other runs have another limit.
@@ -78,6 +82,28 @@ pub fn warnings(
                 .to_owned(),
         );
     }
+    warnings.extend(unmet_by_optimal(scenario, seen).map(|assumed| {
+        format!("other strategies can earn more than `optimal`, because it assumes {assumed}")
+    }));
+    let forces_ties = scenario.attackers.iter().any(|role| !role.kind.is_race());
+    if forces_ties
+        && model.known_gamma().is_none()
+        && model.reaction.is_zero()
+        && delays.is_some_and(|(delay, _)| delay < RESOLUTION)
+    {
+        warnings.push(
+            "without any delay, the order of simultaneous messages decides the ties, which says \
+             nothing about a real network; set gamma or a latency"
+                .to_owned(),
+        );
+    }
+    if seen.retargets() && seen.tip_difficulty() < NEAR_LOWEST_DIFFICULTY {
+        warnings.push(
+            "the difficulty ended near its lower limit of 1/256, so it may not have restored the \
+             block time"
+                .to_owned(),
+        );
+    }
     warnings.extend(of_model(scenario).map(str::to_owned));
     let Some((largest, transactions)) = seen.largest else {
         return warnings;
@@ -100,7 +126,7 @@ pub fn warnings(
     warnings
 }
 
-fn has_limited_link(Scenario { config, .. }: &Scenario) -> bool {
+pub(super) fn has_limited_link(Scenario { config, .. }: &Scenario) -> bool {
     let mut of_links = config.links.iter().flat_map(|(_, link)| link.bandwidth);
     config.link.bandwidth.is_some() || of_links.any(|bits| bits.0.is_some())
 }

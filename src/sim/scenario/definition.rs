@@ -8,6 +8,7 @@ use super::error::ScenarioError;
 use super::file::{self, GivenProgram, Inputs};
 use super::roster::Roster;
 use super::source::Source;
+use super::strategy::Kind;
 use super::timeline::{End, Step};
 use crate::error::LabError;
 use crate::model::action::Action;
@@ -218,6 +219,16 @@ impl Scenario {
     /// are not those of a network with that γ.
     pub(crate) fn has_given_ties(&self) -> bool {
         self.config.model.gamma.is_some() && self.attackers.iter().any(|role| !role.kind.is_race())
+    }
+
+    /// The depth from which given ties leave the reorg events as they are. A single selfish miner goes on
+    /// to win every tie of several blocks, so only its ties of one block add events.
+    pub(crate) fn least_reorg_depth(&self) -> u32 {
+        match &self.attackers[..] {
+            _ if !self.has_given_ties() => 0,
+            [role] if matches!(role.kind, Kind::Selfish) => 2,
+            _ => u32::MAX,
+        }
     }
 
     /// Whether `[end]` stops a run at this number of trials.

@@ -45,5 +45,5 @@ mod wording;
 pub use builtin::{BUILT_IN, LESSONS, built_in_names};
 pub use definition::Scenario;
 pub use error::ScenarioError;
-pub use file::GivenProgram;
+pub use file::{GivenProgram, Numbers};
 pub use source::Source;

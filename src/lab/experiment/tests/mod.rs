@@ -2,6 +2,7 @@
 
 mod calibration;
 mod graphs;
+mod limits;
 mod linked;
 mod model;
 mod relay;

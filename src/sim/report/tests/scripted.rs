@@ -139,6 +139,7 @@ impl Script {
             overload: None,
             totals: Totals::new(scenario, seen),
             checksum: None,
+            limits: Vec::new(),
             warnings: warnings(scenario, seen, &self.highlights, traffic, false),
         }
     }
@@ -472,7 +473,7 @@ fn run_summary_keeps_its_keys_their_order_and_its_number_formats() {
             "",
             "scenario title version commit backend seed parameters given_finds block_time status \
              error started_at mining_started duration nodes results measurements comparison \
-             assertions overloaded load warnings",
+             assertions overloaded load warnings limits",
         ),
         (
             "/nodes/0",
@@ -518,7 +519,7 @@ fn sweep_summary_keeps_its_keys_and_their_order() {
         (
             "",
             "scenario title version commit backend given_finds status overloaded swept points \
-             warnings",
+             warnings limits",
         ),
         ("/points/0", "parameters measurements runs"),
         (

@@ -7,6 +7,7 @@ use quarry_core::util::input::{escape_controls, expand_home, read_text};
 use siphasher::sip::SipHasher13;
 
 use super::cursor::Cursor;
+use super::graph::Numbers;
 use crate::scenario::source::Source;
 
 /// The files from which a scenario was loaded, besides its own.
@@ -14,8 +15,11 @@ use crate::scenario::source::Source;
 pub struct Inputs {
     /// The path of each file, and a checksum of its text.
     pub files: Vec<(PathBuf, u64)>,
-    /// What the files have that had no effect.
-    pub(crate) warnings: Vec<String>,
+    /// What the scenario and its files have that may not do what the user intends.
+    pub warnings: Vec<String>,
+    /// The meaning of numbers in the graph's files, and so in a file of finds.
+    pub numbers: Numbers,
+    pub(crate) has_built_in_regions: bool,
 }
 
 pub(super) struct InputReader<'a> {

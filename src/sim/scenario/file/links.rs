@@ -106,11 +106,16 @@ pub(super) fn check_link_values(
         .map_err(|error| table.at("bandwidth").invalid(error))
 }
 
-/// Whether the file names links of its topology, or extends it.
-pub(super) fn relies_on_links(root: Cursor<'_>) -> bool {
+/// Whether a step extends the topology, which must then keep its rule.
+pub(super) fn adds_nodes(root: Cursor<'_>) -> bool {
     let steps = root.get("step").map(Cursor::items).unwrap_or_default();
     let mut actions = steps.iter().filter_map(|step| step.get("action"));
-    root.get("link").is_some() || actions.any(|action| action.keyword(&["link", "add"]).is_ok())
+    actions.any(|action| action.keyword(&["add"]).is_ok())
+}
+
+/// Whether one node of the topology can have a link fewer than the others.
+pub(super) const fn has_odd_degree(network: &NetworkTable) -> bool {
+    matches!(network.topology, Some(OneOrList::One(Topology::Random(degree))) if degree % 2 == 1)
 }
 
 /// The links. A named topology is laid over the nodes that can have links.
@@ -118,8 +123,9 @@ pub(super) fn topology(
     network: &NetworkTable,
     cursor: Cursor<'_>,
     names: Names<'_>,
-    is_relied_on: bool,
+    may_rotate: bool,
     backend: BackendKind,
+    warnings: &mut Vec<String>,
 ) -> Parsed<Topology> {
     let mut linked: Vec<_> = names.linked().collect();
     let named = match &network.topology {
@@ -137,9 +143,15 @@ pub(super) fn topology(
         }
     };
     let (seed, size) = (network.topology_seed(), linked.len());
-    if !is_relied_on
-        && matches!(named, Topology::Random(degree) if degree % 2 == 1 && size % 2 == 1)
-    {
+    let is_uneven = has_odd_degree(network) && size % 2 == 1;
+    if is_uneven && !may_rotate {
+        warnings.push(format!(
+            "{} has one link fewer than the other nodes with every seed, because the scenario adds \
+             nodes or names links; use an even degree or an even number of nodes",
+            names.names[linked[size - 1] - 1]
+        ));
+    }
+    if is_uneven && may_rotate {
         // One node has a link fewer, which would always be the last.
         linked.rotate_left(Random::new(seed, "rotation").below(size));
     } else if size == names.names.len() {
@@ -244,6 +256,16 @@ pub(super) fn check_connected(
     let groups = format_groups(&parts);
     parts.sort_by_key(Vec::len);
     let [few, many] = [0, parts.len() - 1].map(|index| &names.names[parts[index][0] - 1]);
+    if cursor.key == "links" {
+        return Err(cursor.problem(format!(
+            "the graph is disconnected: it has {} components, and the largest has {} of its {} \
+             nodes; no links lead from {few} to {many}; link them, or keep only the largest \
+             component, in NetworkX with g.subgraph(max(nx.connected_components(g), key=len))",
+            parts.len(),
+            parts[parts.len() - 1].len(),
+            names.linked().count()
+        )));
+    }
     let remedy = match parts[0].len() {
         1 => format!("{few} has no link at all, so give it one or correct its name"),
         _ => "link them".to_owned(),

@@ -8,7 +8,7 @@ use quarry_core::util::input::clean;
 use crate::model::limits::YEAR;
 use crate::model::regions::{Region, is_same_name};
 use crate::model::spreadsheet::{
-    MAX_HEADER_ROW, decimal_mark, delimiters, is_comment, number, rows, shown,
+    MAX_HEADER_ROW, decimal_mark, delimiters, is_comment, is_missing, number, rows, shown,
 };
 use crate::model::values::NodeBandwidth;
 
@@ -65,7 +65,7 @@ fn is_latency(cell: &str) -> bool {
 }
 
 fn latency(cell: &str, mark: char) -> Result<Option<f64>, String> {
-    if ["-", "–", "—"].contains(&cell) {
+    if is_missing(cell) {
         return Ok(None);
     }
     let (digits, unit) = split_unit(cell);

@@ -34,6 +34,7 @@ mod tables;
 mod tests;
 mod values;
 
+pub use graph::Numbers;
 pub(super) use inputs::Inputs;
 pub(super) use reader::read;
 pub use strategies::GivenProgram;

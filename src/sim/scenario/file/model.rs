@@ -15,7 +15,7 @@ use crate::model::chain::EMPTY_BLOCK_SIZE;
 use crate::model::config::{BackendKind, Model, Relay, TieRule};
 use crate::model::limits;
 use crate::model::regions::{self, DEFAULT_TABLE, Placement, Region, is_same_name};
-use crate::model::spreadsheet::shown;
+use crate::model::spreadsheet::{is_missing, shown};
 use crate::model::values::{Bandwidth, NodeBandwidth};
 
 /// Maximum size of a matrix, which is enough for the most regions.
@@ -102,6 +102,7 @@ pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Pars
 /// Returns a built-in table, or reads a matrix.
 fn table(name: &str, reader: &mut InputReader<'_>, cursor: Cursor<'_>) -> Parsed<Vec<Region>> {
     if let Some(regions) = regions::built_in(name) {
+        reader.inputs.has_built_in_regions = true;
         return Ok(regions);
     }
     let (shown, text) = reader
@@ -140,7 +141,7 @@ pub(super) fn placement(
 ) -> Parsed<Option<Placement>> {
     let mut rows = nodes.file.iter().flat_map(|file| &file.rows);
     let is_used = !file.region.is_empty()
-        || rows.any(|(_, row)| row.region.is_some())
+        || rows.any(|(_, row)| row.region.as_deref().is_some_and(|name| !is_missing(name)))
         || file.node.iter().any(|node| node.region.is_some());
     let Some(name) = file
         .network
@@ -195,6 +196,8 @@ pub(super) fn placement(
             let index = row
                 .region
                 .as_deref()
+                // `NA` can be North America.
+                .filter(|name| !is_missing(name) || find(&regions, name).is_ok())
                 .map(|name| find(&regions, name).map_err(|all| unknown(name, all)));
             given[node - 1] = index.transpose()?;
         }

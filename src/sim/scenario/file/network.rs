@@ -25,13 +25,15 @@ use crate::scenario::attacker::Role;
 
 pub(super) const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(1);
 
-/// Returns the validated configuration, its initial state, and the nodes with a strategy.
+/// Returns the validated configuration, its initial state, and the nodes with a strategy. With
+/// `may_rotate`, the seed chooses the node that lacks a link in a random topology of odd degree.
 pub(super) fn validate(
     file: &File,
     root: Cursor<'_>,
     reader: &mut InputReader<'_>,
     programs: &[GivenProgram],
     backend: BackendKind,
+    may_rotate: bool,
 ) -> Parsed<(LabConfig, DesiredState, Vec<Role>)> {
     let (network, cursor) = (&file.network, root.at("network"));
     let tables = nodes::number(&file.node, root.at("node"), backend)?;
@@ -81,7 +83,12 @@ pub(super) fn validate(
     let mining = network.mining.unwrap_or(true);
     let cursor = cursor.get("links").unwrap_or(cursor.at("topology"));
     let (topology, links) = if let Some(file) = link_file {
-        let mut links = file.links(names.names, |node| names.check_linked(node), backend)?;
+        let mut links = file.links(
+            names.names,
+            |node| names.check_linked(node),
+            backend,
+            &mut reader.inputs,
+        )?;
         reader
             .inputs
             .warnings
@@ -106,8 +113,9 @@ pub(super) fn validate(
                 network,
                 cursor,
                 names,
-                links::relies_on_links(root),
+                may_rotate && !links::adds_nodes(root),
                 backend,
+                &mut reader.inputs.warnings,
             )?,
             Vec::new(),
         )
@@ -139,6 +147,11 @@ pub(super) fn validate(
     links::apply_tables(file, root.at("link"), names, &mut config, &mut desired)?;
     links::check_connected(&desired, names, cursor)?;
     config.allow_disconnected = !attackers.is_empty();
+    let inputs = &mut reader.inputs;
+    inputs
+        .warnings
+        .extend(inputs.numbers.warning(root, programs, names.names));
+    inputs.warnings.extend(config.chain.half_life_warning());
     Ok((config, desired, attackers))
 }
 

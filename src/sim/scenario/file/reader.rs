@@ -77,19 +77,27 @@ fn parse(
     let root = Cursor::root(&tree);
     let mut file: File = deserialize(root)?;
     file.network.seed = Some(Whole(file.network.seed() + repeat));
-    let mut reader = InputReader {
-        source,
-        inputs: Inputs::default(),
+    let validate = |may_rotate| -> Parsed<_> {
+        let mut reader = InputReader {
+            source,
+            inputs: Inputs::default(),
+        };
+        let (mut config, desired, attackers) =
+            network::validate(&file, root, &mut reader, programs, backend, may_rotate)?;
+        let timeline = dry_run::validate(&file, root, &mut config, desired, &attackers)?;
+        Ok((config, attackers, timeline, reader.inputs))
     };
-    let (mut config, desired, attackers) =
-        network::validate(&file, root, &mut reader, programs, backend)?;
-    let timeline = dry_run::validate(&file, root, &mut config, desired, &attackers)?;
+    let (config, attackers, timeline, inputs) = match validate(true) {
+        // A file for 0.3.0 can name a link that the topology has only without the rotation.
+        Err(_) if links::has_odd_degree(&file.network) => validate(false),
+        result => result,
+    }?;
     let linked = config.nodes.len() - attackers.len() + config.model.linked_attackers.len();
     Ok(Contents {
         has_random_network: links::is_random(&file.network, &config, linked),
         default_topology: (file.network.topology.is_none() && file.network.links.is_none())
             .then(|| Topology::default_for(linked)),
-        inputs: reader.inputs,
+        inputs,
         title: file.title,
         description: file.description,
         parameters,

@@ -41,6 +41,8 @@ fn place_in_the_file_gives_no_advantage() {
         "model = { block_size = '1MB', upload = '80mbit', relay = 'announce' }",
         "network.regions = 'internet-2015'",
         "network.topology = 'random:3'\nnetwork.latency = '200ms'",
+        "network.topology = 'random:3'\nnetwork.latency = '200ms'\n\
+         link = [{ a = 'group2', b = 'group2', latency = '190ms' }]",
     ] {
         let text = format!(
             "node = [{{ name = 'a' }}, {{ count = 5 }}, {{ name = 'b' }}]\n\

@@ -168,3 +168,36 @@ fn statistics_are_calibrated() {
     });
     calibrate(first..first + cases, true);
 }
+
+/// With retargeting, the mean interval has no theory, so the random cases do not check its value.
+#[test]
+#[ignore = "`make calibrate` runs it"]
+fn mean_interval_is_calibrated() {
+    for block_time in [1, 10, 600] {
+        let half_lives = [3, 12, 288, 500, 17_280]
+            .map(|blocks| format!("'quarry', half_life = '{}s'", blocks * block_time));
+        for rule in half_lives
+            .iter()
+            .map(String::as_str)
+            .chain(["'bitcoin'", "'none'"])
+        {
+            let text = format!(
+                "network = {{ nodes = 1, block_time = '{block_time}s' }}\nchain = {{ retarget = {rule} }}\n"
+            );
+            let scenario = case::load(&text, "end.blocks = 400000", 0);
+            let mean = case::measure(&scenario)
+                .into_iter()
+                .find(|found| found.key == "mean_interval");
+            let error = mean.unwrap().sample.value().unwrap() / f64::from(block_time) - 1.0;
+            println!(
+                "mean interval against {block_time} s with {rule}: {:+.2} %",
+                100.0 * error
+            );
+            assert_eq!(
+                error.abs() <= THEORY_TOLERANCE,
+                scenario.inputs.warnings.is_empty(),
+                "{text}"
+            );
+        }
+    }
+}

@@ -5,12 +5,12 @@ use std::str::FromStr;
 use csv::StringRecord;
 use quarry_core::util::input::clean;
 
-use crate::model::spreadsheet::{decimal_mark, number, shown};
+use crate::model::spreadsheet::{decimal_mark, is_missing, number, shown};
 use crate::model::table::{LineError, Table};
 use crate::model::values::{Bandwidth, Delay};
 
-/// How people and libraries write that there is no value.
-const BLANKS: [&str; 9] = ["", "-", "–", "—", "NA", "NaN", "nan", "NaT", "None"];
+/// The ignored columns that a warning lists.
+const MAX_LISTED: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -55,10 +55,15 @@ fn timedelta(cell: &str) -> Option<f64> {
     parts.zip([86_400.0, 3_600.0, 60.0, 1.0]).map(seconds).sum()
 }
 
+/// Whether the unit of a heading could also be a statistic, as in a summary of pings.
+const fn can_be_minimum(unit: &str) -> bool {
+    unit.eq_ignore_ascii_case("min")
+}
+
 impl Column {
     /// Finds a heading such as `latency`, `latency_ms` or `Latency (ms)`.
     fn find(table: &Table<'_>, name: &'static str, kind: Kind) -> Result<Self, LineError> {
-        let mut found = table
+        let mut found: Vec<_> = table
             .headings
             .iter()
             .enumerate()
@@ -68,9 +73,13 @@ impl Column {
                 let is_unit = unit != rest && kind.has_unit(unit);
                 (start.eq_ignore_ascii_case(name) && (unit.is_empty() || is_unit))
                     .then_some((index, unit))
-            });
-        let (index, unit) = found.next().unzip();
-        if found.next().is_some() {
+            })
+            .collect();
+        if found.iter().any(|(_, unit)| !can_be_minimum(unit)) {
+            found.retain(|(_, unit)| !can_be_minimum(unit));
+        }
+        let (index, unit) = found.first().copied().unzip();
+        if found.len() > 1 {
             return Err((
                 table.line,
                 format!("the header has {name} twice; rename one column"),
@@ -86,12 +95,13 @@ impl Column {
     }
 
     pub(super) fn text<'r>(&self, row: &'r StringRecord) -> Option<&'r str> {
-        let blanks = if self.kind == Kind::Text {
-            &BLANKS[..1]
+        let cell = clean(row.get(self.index?)?);
+        let is_blank = if self.kind == Kind::Text {
+            cell.is_empty()
         } else {
-            &BLANKS
+            is_missing(cell)
         };
-        Some(clean(row.get(self.index?)?)).filter(|cell| !blanks.contains(cell))
+        (!is_blank).then_some(cell)
     }
 
     /// The number in a cell, if it is valid, and the unit that applies to it.
@@ -146,13 +156,13 @@ impl Column {
     }
 }
 
-/// Finds the wanted columns and their decimal mark. Also returns the headings of the columns that are
-/// neither wanted nor `required`.
+/// Finds the wanted columns and their decimal mark. Warns of those that are neither wanted nor `required`.
 pub(super) fn find<const N: usize>(
     table: &Table<'_>,
     required: &[usize],
     wanted: [(&'static str, Kind); N],
-) -> Result<([Column; N], Vec<String>), LineError> {
+    warnings: &mut Vec<String>,
+) -> Result<[Column; N], LineError> {
     let found = wanted
         .into_iter()
         .map(|(name, kind)| Column::find(table, name, kind));
@@ -177,12 +187,24 @@ pub(super) fn find<const N: usize>(
         .iter()
         .enumerate()
         .filter(|(index, heading)| !is_used(*index) && !heading.is_empty());
-    let ignored = others.map(|(_, heading)| shown(heading)).collect();
-    Ok((
-        std::array::from_fn(|_| Column {
-            decimal_mark: mark,
-            ..columns.remove(0)
-        }),
-        ignored,
-    ))
+    let ignored: Vec<_> = others
+        .take(MAX_LISTED)
+        .map(|(_, heading)| shown(heading))
+        .collect();
+    if !ignored.is_empty() {
+        warnings.push(format!(
+            "has unknown columns, which had no effect: {}",
+            ignored.join(", ")
+        ));
+    }
+    for Column { name, .. } in columns.iter().filter(|column| can_be_minimum(&column.unit)) {
+        warnings.push(format!(
+            "has the column {name}_min, whose numbers were read as minutes; if they are minimums \
+             in milliseconds, name it {name}_ms"
+        ));
+    }
+    Ok(std::array::from_fn(|_| Column {
+        decimal_mark: mark,
+        ..columns.remove(0)
+    }))
 }

@@ -1,9 +1,10 @@
 //! Finds the node that each label in a file of links stands for.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use quarry_core::util::format;
 
+use super::numbers::Numbers;
 use super::origin::Origin;
 use super::rows::{Label, LinkList, parse_links};
 use crate::model::config::BackendKind;
@@ -12,13 +13,12 @@ use crate::model::names::{NodeNames, default_name};
 use crate::model::topology::{Edge, edge};
 use crate::model::values::{LinkSettings, LinkShape};
 use crate::scenario::file::cursor::{Cursor, Parsed};
-use crate::scenario::file::inputs::InputReader;
+use crate::scenario::file::inputs::{InputReader, Inputs};
 
 pub(in crate::scenario::file) struct LinkFile<'a> {
     origin: Origin<'a>,
     list: LinkList,
-    /// The label of node 1, if the file refers to the nodes by their positions.
-    first_number: Option<usize>,
+    numbers: Numbers,
 }
 
 impl<'a> LinkFile<'a> {
@@ -27,7 +27,7 @@ impl<'a> LinkFile<'a> {
         Ok(Self {
             origin,
             list,
-            first_number: None,
+            numbers: Numbers::Labels,
         })
     }
 
@@ -46,7 +46,8 @@ impl<'a> LinkFile<'a> {
                 .iter()
                 .all(|label| label.number.is_none() || is_new(label))
         {
-            let first = *self.first_number.insert(lowest.min(1));
+            let first = lowest.min(1);
+            self.numbers = Numbers::Positions { first };
             return Ok((described.len()..count)
                 .map(|index| format!("n{}", first + index))
                 .collect());
@@ -101,19 +102,20 @@ impl<'a> LinkFile<'a> {
     }
 
     fn node(&self, label: &Label, names: &NodeNames) -> Result<usize, String> {
-        let position = label
-            .number
-            .zip(self.first_number)
-            .map(|(number, first)| (number - first).saturating_add(1));
-        let node = position.or_else(|| names.named(&label.name));
-        node.filter(|node| *node <= names.len()).ok_or_else(|| {
-            let reason = match self.first_number {
-                Some(first) => format!(
+        let node = label.number.map_or_else(
+            || names.named(&label.name),
+            |number| self.numbers.node(number, names),
+        );
+        node.ok_or_else(|| {
+            let reason = match self.numbers {
+                Numbers::Positions { first } => format!(
                     "the scenario has the nodes {first} to {}; for others, set `nodes` in \
                      [network] to their number or to a file that lists them",
                     first + names.len() - 1
                 ),
-                None => "neither the file of nodes nor a [[node]] table has it".to_owned(),
+                Numbers::Labels => {
+                    "neither the file of nodes nor a [[node]] table has it".to_owned()
+                }
             };
             format!("unknown node {}: {reason}", label.shown())
         })
@@ -125,6 +127,7 @@ impl<'a> LinkFile<'a> {
         names: &NodeNames,
         check: impl Fn(usize) -> Result<usize, String>,
         backend: BackendKind,
+        inputs: &mut Inputs,
     ) -> Parsed<Vec<(Edge, LinkSettings)>> {
         let (origin, rows) = (&self.origin, &self.list.rows);
         let node = |label: &Label| {
@@ -138,20 +141,25 @@ impl<'a> LinkFile<'a> {
             .iter()
             .map(node)
             .collect::<Parsed<Vec<_>>>()?;
+        if self.list.labels.iter().any(|label| label.number.is_some()) {
+            inputs.numbers = self.numbers;
+        }
+        let mut spellings = HashMap::new();
+        inputs.warnings.extend(self.list.labels.iter().zip(&nodes).find_map(|(label, node)| {
+let other = spellings.insert(node, label).filter(|other| other.shown() != label.shown())?;
+Some(format!("the file of links has {} and {}, which were read as one node; rename one if they \
+                 differ", other.shown(), label.shown()))
+}));
         let mut order = Vec::with_capacity(rows.len());
         for (index, row) in rows.iter().enumerate() {
             let [a, b] = row.ends.map(|label| nodes[label as usize]);
-            if a == b {
-                return Err(
-                    origin.error(row.line, format!("cannot link {} to itself", names[a - 1]))
-                );
-            }
             let shape = row.settings.applied_to(LinkShape::default());
             check_shape(shape, backend).map_err(|error| origin.error(row.line, error))?;
             order.push((edge(a, b), index));
         }
         order.sort_unstable();
         let mut links = Vec::with_capacity(order.len());
+        let mut parallel = Vec::new();
         for same in order.chunk_by(|a, b| a.0 == b.0) {
             let (edge, first) = (same[0].0, &rows[same[0].1]);
             let mut others = same[1..].iter().map(|(_, index)| &rows[*index]);
@@ -159,14 +167,30 @@ impl<'a> LinkFile<'a> {
                 return Err(origin.error(
                     other.line,
                     format!(
-                        "line {} gives this link other values, but a link is the same in both \
-                     directions",
+                        "line {} gives this link other values, but two nodes have one link, which is \
+                         the same in both directions; merge parallel links into one row, for \
+                         example with their lowest latency",
                         first.line
                     ),
                 ));
             }
+            // One row for each direction is the usual way to write one link.
+            if same.len() > 2
+                || same
+                    .get(1)
+                    .is_some_and(|(_, index)| rows[*index].ends == first.ends)
+            {
+                parallel.push(first.line);
+            }
             links.push((edge, first.settings));
         }
+        inputs.warnings.extend(parallel.iter().min().map(|line| {
+            format!(
+                "the file of links has parallel links between {} of nodes, first on line {line}; \
+                 each pair got one link",
+                format::count(parallel.len(), "pair")
+            )
+        }));
         Ok(links)
     }
 }

@@ -5,6 +5,7 @@ use std::fmt::Display;
 
 use indexmap::IndexMap;
 
+use super::numbers::Numbers;
 use super::origin::Origin;
 use super::rows::{NodeRow, parse_nodes};
 use crate::model::config::{MAX_LISTED_NODES, NodeGroup, SHARES_TOLERANCE};
@@ -29,6 +30,9 @@ impl<'a> NodeFile<'a> {
         names: &mut NodeNames,
     ) -> Parsed<Self> {
         let (origin, rows) = Origin::read(reader, key, parse_nodes)?;
+        if rows.iter().any(|row| row.label.number.is_some()) {
+            reader.inputs.numbers = Numbers::Labels;
+        }
         let mut file = Self {
             origin,
             rows: Vec::new(),

@@ -8,8 +8,6 @@ use crate::scenario::file::inputs::InputReader;
 
 /// Maximum size of a file: about 130 bytes for each of the most links.
 const MAX_BYTES: u64 = 256 << 20;
-/// The ignored columns that a warning lists.
-const MAX_LISTED: usize = 8;
 
 pub(super) struct Origin<'a> {
     /// The key that names the file.
@@ -18,27 +16,24 @@ pub(super) struct Origin<'a> {
 }
 
 impl<'a> Origin<'a> {
-    /// Reads a file. `parse` returns its content, and the columns that it has ignored.
+    /// Reads a file. `parse` returns its content, and adds warnings that follow the words "the file".
     pub(super) fn read<T>(
         reader: &mut InputReader<'_>,
         (name, cursor): (&str, Cursor<'a>),
-        parse: impl FnOnce(&str) -> Result<(T, Vec<String>), LineError>,
+        parse: impl FnOnce(&str, &mut Vec<String>) -> Result<T, LineError>,
     ) -> Parsed<(Self, T)> {
         let (path, text) = reader
             .read(name, cursor, MAX_BYTES)
             .map_err(|error| cursor.invalid(error))?;
         let origin = Self { cursor, path };
-        let (content, ignored) =
-            parse(&text).map_err(|(line, message)| origin.error(line, message))?;
-        if !ignored.is_empty() {
-            let (key, columns) = (
-                cursor.key,
-                ignored[..ignored.len().min(MAX_LISTED)].join(", "),
-            );
-            let warning =
-                format!("the file of {key} has unknown columns, which had no effect: {columns}");
-            reader.inputs.warnings.push(warning);
-        }
+        let mut warnings = Vec::new();
+        let content = parse(&text, &mut warnings)
+            .map_err(|(line, message)| origin.error(line.max(1), message))?;
+        reader.inputs.warnings.extend(
+            warnings
+                .iter()
+                .map(|text| format!("the file of {} {text}", cursor.key)),
+        );
         Ok((origin, content))
     }
 

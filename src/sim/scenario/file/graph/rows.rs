@@ -3,12 +3,14 @@
 use std::collections::HashMap;
 
 use csv::StringRecord;
+use quarry_core::util::format;
 use quarry_core::util::input::clean;
 
 use super::columns::{self, Kind};
+use super::edge_list::{ENDS, EdgeList};
 use crate::model::limits::{MAX_SIMULATED_LINKS, MAX_SIMULATED_NODES};
-use crate::model::names::check_name;
-use crate::model::spreadsheet::{number, shown};
+use crate::model::names::{check_name, is_numeric};
+use crate::model::spreadsheet::{is_missing, number, shown};
 use crate::model::table::{LineError, Table};
 use crate::model::values::{Bandwidth, LinkSettings};
 
@@ -57,10 +59,11 @@ impl Label {
         }
         let number = whole(cell);
         // NetworkX labels the nodes of a grid with tuples, such as `(0, 1)`.
-        let name = number.map_or_else(
-            || unguarded(cell).replace(", ", " "),
-            |number| format!("n{number}"),
-        );
+        let name = match (number, unguarded(cell)) {
+            (Some(number), _) => format!("n{number}"),
+            (None, text) if is_numeric(text) && !is_missing(text) => format!("n{text}"),
+            (None, text) => text.replace(", ", " ").replace(',', " "),
+        };
         check_name(&name).map_err(|error| error.to_string())?;
         Ok(Self { name, number, line })
     }
@@ -74,6 +77,16 @@ impl Label {
 
 fn cell(row: &StringRecord, index: usize) -> &str {
     clean(row.get(index).unwrap_or_default())
+}
+
+/// Warns of the first name, each of which comes with its line, that may stand for a missing value.
+fn missing_name<'a>(kind: &str, mut names: impl Iterator<Item = (&'a str, u64)>) -> Option<String> {
+    let (name, line) = names.find(|(name, _)| is_missing(name) || *name == "#N/A")?;
+    Some(format!(
+        "has {} on line {line}, which was read as the name of a {kind}; if it marks a missing \
+         value, remove it",
+        shown(name)
+    ))
 }
 
 /// Parses each row of a table, which must have from one to `most`.
@@ -116,15 +129,20 @@ pub(super) struct LinkList {
     pub(super) rows: Vec<LinkRow>,
 }
 
-/// Also returns the headings of the columns that it has ignored.
-pub(super) fn parse_links(text: &str) -> Result<(LinkList, Vec<String>), LineError> {
-    let (table, ends) = Table::find(text, [&["source"], &["target"]])?;
+pub(super) fn parse_links(text: &str, warnings: &mut Vec<String>) -> Result<LinkList, LineError> {
+    let list;
+    let (table, ends) = if let Ok(found) = Table::find(text, ENDS) {
+        found
+    } else {
+        list = EdgeList::parse(text, warnings)?;
+        list.table()
+    };
     let wanted = [
         ("latency", Kind::Delay),
         ("jitter", Kind::Delay),
         ("bandwidth", Kind::Bandwidth),
     ];
-    let ([latency, jitter, bandwidth], ignored) = columns::find(&table, &ends, wanted)?;
+    let [latency, jitter, bandwidth] = columns::find(&table, &ends, wanted, warnings)?;
     let (mut labels, mut indexes) = (Vec::new(), HashMap::<Box<str>, u32>::new());
     let mut index_of = |cell: &str, line| {
         if let Some(index) = indexes.get(cell) {
@@ -135,9 +153,18 @@ pub(super) fn parse_links(text: &str) -> Result<(LinkList, Vec<String>), LineErr
         indexes.insert(cell.into(), index);
         Ok::<_, String>(index)
     };
+    let mut loops = Vec::new();
     let rows = each_row(&table, MAX_SIMULATED_LINKS, |line, row| {
-        let [source, target] = ends.map(|column| index_of(cell(row, column), line));
-        Ok(LinkRow {
+        let [a, b] = ends.map(|column| cell(row, column));
+        // Before the labels count, so that a node with only a loop does not exist.
+        if !a.is_empty()
+            && (a.eq_ignore_ascii_case(b) || whole(a).is_some_and(|a| whole(b) == Some(a)))
+        {
+            loops.push(line);
+            return Ok(None);
+        }
+        let [source, target] = [a, b].map(|label| index_of(label, line));
+        Ok(Some(LinkRow {
             line,
             ends: [source?, target?],
             settings: LinkSettings {
@@ -146,9 +173,23 @@ pub(super) fn parse_links(text: &str) -> Result<(LinkList, Vec<String>), LineErr
                 bandwidth: bandwidth.quantity(row)?,
                 up: None,
             },
-        })
+        }))
     })?;
-    Ok((LinkList { labels, rows }, ignored))
+    let rows: Vec<_> = rows.into_iter().flatten().collect();
+    if let Some(line) = loops.first() {
+        if rows.is_empty() {
+            return Err((*line, "every row links a node to itself".to_owned()));
+        }
+        warnings.push(format!(
+            "links a node to itself in {}, first on line {line}; such loops were dropped",
+            format::count(loops.len(), "row")
+        ));
+    }
+    warnings.extend(missing_name(
+        "node",
+        labels.iter().map(|label| (&*label.name, label.line)),
+    ));
+    Ok(LinkList { labels, rows })
 }
 
 pub(in crate::scenario::file) struct NodeRow {
@@ -160,8 +201,10 @@ pub(in crate::scenario::file) struct NodeRow {
     pub(crate) bandwidth: [Option<Bandwidth>; 2],
 }
 
-/// Also returns the headings of the columns that it has ignored.
-pub(super) fn parse_nodes(text: &str) -> Result<(Vec<NodeRow>, Vec<String>), LineError> {
+pub(super) fn parse_nodes(
+    text: &str,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<NodeRow>, LineError> {
     let (table, [name]) = Table::find(text, [&["id", "node", "name"]])?;
     let wanted = [
         ("group", Kind::Text),
@@ -170,8 +213,8 @@ pub(super) fn parse_nodes(text: &str) -> Result<(Vec<NodeRow>, Vec<String>), Lin
         ("upload", Kind::Bandwidth),
         ("download", Kind::Bandwidth),
     ];
-    let ([group, share, region, upload, download], ignored) =
-        columns::find(&table, &[name], wanted)?;
+    let [group, share, region, upload, download] =
+        columns::find(&table, &[name], wanted, warnings)?;
     let group_name = |cell: &str| {
         whole(cell).map_or_else(
             || unguarded(cell).to_owned(),
@@ -187,5 +230,10 @@ pub(super) fn parse_nodes(text: &str) -> Result<(Vec<NodeRow>, Vec<String>), Lin
             bandwidth: [upload.quantity(row)?, download.quantity(row)?],
         })
     })?;
-    Ok((rows, ignored))
+    warnings.extend(missing_name(
+        "group",
+        rows.iter()
+            .filter_map(|row| Some((row.group.as_deref()?, row.label.line))),
+    ));
+    Ok(rows)
 }

@@ -47,6 +47,10 @@ fn every_form_of_a_file_gives_the_same_links() {
         "\u{feff}My graph\r\n\r\nTarget;Source;Latency (s);Bandwidth [MB/s]\r\n1;0;0,0125;1\r\n2;1\r\n",
         "source\ttarget\tlatency_s\tbandwidth\n0\t1\t1.25e-2\t8 Mbps\n# 0\t2\n1\t2\n2\t1\n",
         "source,target,latency,bandwidth_kbit\n0,1,0 days 00:00:00.012500,8000\n1,2,NaT,-\n",
+        "\"\",\"from\",\"to\",latency_ms,bandwidth\n\"1\",0,1,12.5,8mbit\n\"2\",1,2,<NA>,N/A\n",
+        "\"from\" \"to\" \"latency_ms\" \"bandwidth\"\n\"1\" 0 1 12.5 \"8mbit\"\n\"2\" 1 2 NA NA\n",
+        "0 1 {'latency_ms': np.float64(12.5), 'bandwidth': '8 Mbps'}\n1 2 {}\n",
+        "src,dst,latency_min,latency_ms,bandwidth\n0,1,9,12.5,8mbit\n1,2,9,NULL,\n",
     ] {
         assert_eq!(
             links("network.latency = '1s'", file, ""),
@@ -92,7 +96,7 @@ fn mistake_is_rejected_with_its_line() {
             "a,b,1ms\nb,a,2ms",
             "line 3: line 2 gives this link other values",
         ),
-        ("", "a,A", "line 2: cannot link a to itself"),
+        ("", "a,A", "line 2: every row links a node to itself"),
         ("", "#1,a\na,b", "line 2: expected a node"),
         ("", "a,#N/A", "line 2: expected a node"),
         ("", "a,b\nb,c\nd,e", "no links lead from d to a"),
@@ -197,4 +201,81 @@ fn link_table_takes_the_groups_of_a_file() {
     assert_eq!(with("a = 'y', b = 'c'"), "a~b, c~b 5ms, c~d 5ms");
     let error = load("link = [{ a = 'x', b = 'x' }]", line, nodes).unwrap_err();
     assert!(error.contains("add `up = true`"), "{error}");
+}
+
+#[test]
+fn edge_lists_of_other_tools_give_their_links() {
+    for file in [
+        "# Links from May to June\n# FromNodeId\tToNodeId\n1\t2\n2\t1\n2\t3\n",
+        "% sym positive\n% 2 3 3\n1\t2 5\n 2   3 0,5 # note\n",
+        "%%MatrixMarket matrix coordinate pattern symmetric\n3 3 2\n2 1\n3 2\n",
+        "1,2\n2,3\n9,9\n3,3.0\n",
+        "1|2|-1\n2|3|0\n",
+        "n1 n2\nn2 n3\n",
+        ",0,1\n0,1,2\n1,2,3\n",
+        "Source,Target,Type,Id,Label\n1,2,Undirected,0,\n2,3,Undirected,1,\n",
+        "channel,node1_pub,node2_pub\n7,1,2\n8,2,3\n9,2,3\n",
+        "edge1,edge2,node1,node2\n4,5,1,2\n6,7,2,3\n",
+        "peer;neighbor;seen\n1;2;x\n2;3;y\n",
+    ] {
+        assert_eq!(links("", file, ""), "n1~n2, n2~n3", "{file}");
+    }
+    let key = "02ab".repeat(32);
+    for (file, expected) in [
+        ("(0, 0) (0, 1) {}", "(0 0)~(0 1)"),
+        ("New York\tSt. John's", "New York~St. John's"),
+        ("[::1]:1 10.0.0.1:2", "[::1]:1~10.0.0.1:2"),
+        ("-1 116374117927631468606", "n-1~n116374117927631468606"),
+        (&format!("{key}a {key}b"), &format!("{key}a~{key}b")),
+    ] {
+        assert_eq!(links("", file, ""), expected);
+    }
+}
+
+#[test]
+fn edge_list_that_cannot_be_used_gets_a_cause_and_a_remedy() {
+    for (file, expected) in [
+        (
+            "# adjacency\n1 2 3\n2 3\n3\n",
+            "line 3: the row has 2 cells, and line 2 has 3",
+        ),
+        ("id,x,y\n7,a,b\n8,b,c\n", "line 1: the header does not say"),
+        (
+            "1 2\n2 3\n4 5\n",
+            "2 components, and the largest has 3 of its 5 nodes",
+        ),
+        (
+            "1 2 {'latency_s': 1}\n\n1 2 {}",
+            "line 3: line 1 gives this link other values",
+        ),
+        ("# nothing", "there are no rows"),
+    ] {
+        let error = load("", file, "").unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn input_that_can_be_read_in_two_ways_causes_a_warning() {
+    let link = "link = [{ a = 1, b = 2, latency = '1s' }]";
+    for (text, file, nodes, expected) in [
+        ("", "1 2\n2 2", "", "in 1 row, first on line 2"),
+        ("", "1 2\n1 2", "", "parallel links"),
+        ("", "1 2\n2 1", "", ""),
+        ("", "1 2 50", "", "column 3"),
+        ("", "x y\na b", "", "read as their headings"),
+        ("", "a b\nb c\nc A", "", "read as one node"),
+        ("", "from,to\na,NA", "", "missing value"),
+        ("", "from,to,latency_min\na,b,12", "", "read as minutes"),
+        ("", "a b", "id,group\na,x\nb,NA", "missing value"),
+        ("", "a b", "id,region\na,europe\nb,NA", ""),
+        (link, "0 1\n1 2", "", "in the graph's files"),
+        (link, "1 2\n2 3", "", ""),
+    ] {
+        let found = load(text, file, nodes).unwrap().inputs.warnings.concat();
+        assert!(
+            found.contains(expected) && found.is_empty() == expected.is_empty(),
+            "{file}: {found}"
+        );
+    }
 }

@@ -1,0 +1,234 @@
+//! Converts an edge list without a known CSV header to a table: the formats of SNAP, KONECT, Matrix Market,
+//! R, igraph and NetworkX.
+
+use std::collections::HashSet;
+
+use itertools::Itertools;
+use quarry_core::util::format;
+use quarry_core::util::input::clean;
+
+use crate::model::limits::MAX_SIMULATED_LINKS;
+use crate::model::spreadsheet::shown;
+use crate::model::table::{LineError, Table, columns_named};
+
+/// The headings of a link's two nodes.
+pub(super) const ENDS: [&[&str]; 2] = [
+    &["source", "from", "src"],
+    &["target", "to", "dst", "dest", "destination"],
+];
+/// Maximum number of columns, including NetworkX's attributes.
+const MAX_COLUMNS: usize = 64;
+const LAYOUT: &str = "expected one link per line, such as `alice bob`, or a CSV header with the columns source and target";
+
+/// Splits a line outside quotation marks and brackets. A space stands for any run of white space.
+fn cells(line: &str, delimiter: char) -> Vec<&str> {
+    let (mut depth, mut is_quoted) = (0_usize, false);
+    let parts = line.split(|c: char| {
+        match c {
+            '"' => is_quoted = !is_quoted,
+            '(' | '[' | '{' if !is_quoted => depth += 1,
+            ')' | ']' | '}' if !is_quoted => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        (c == delimiter || delimiter == ' ' && c.is_whitespace()) && depth == 0 && !is_quoted
+    });
+    let parts = parts.filter(|cell| delimiter != ' ' || !cell.is_empty());
+    parts
+        .take_while(|cell| *cell != "#")
+        .take(MAX_COLUMNS + 1)
+        .map(clean)
+        .collect()
+}
+
+fn is_number(cell: &str) -> bool {
+    cell.parse::<f64>().is_ok()
+}
+
+fn delimiter_of(line: &str) -> char {
+    // Lists of numbers mix tabs and spaces, and a weight can have a decimal comma.
+    let has_numbers = line.split_whitespace().take(2).all(is_number);
+    let splits = |delimiter: &char| !has_numbers && cells(line, *delimiter).len() > 1;
+    "\t;,|".chars().find(splits).unwrap_or(' ')
+}
+
+/// The lines that are neither blank nor comments, with their numbers.
+fn data_lines(text: &str) -> impl Iterator<Item = (u64, &str)> + Clone {
+    let is_data = |line: &str| {
+        let content = line.trim_matches(|c: char| c.is_whitespace() || ",;|".contains(c));
+        !content.is_empty() && !content.starts_with(['#', '%']) && !content.starts_with("sep=")
+    };
+    let has_size_line = text.trim_start_matches('%').starts_with("MatrixMarket");
+    let lines = (1..)
+        .zip(text.lines())
+        .filter(move |(_, line)| is_data(line));
+    // These are enough for the error about too many rows.
+    lines
+        .skip(has_size_line.into())
+        .take(MAX_SIMULATED_LINKS + 2)
+}
+
+/// Finds the columns of the nodes, and says whether their headings leave no doubt.
+fn find_ends<'a>(
+    headings: &[String],
+    rows: &(impl Iterator<Item = Vec<&'a str>> + Clone),
+) -> Option<([usize; 2], bool)> {
+    if let [Ok(source), Ok(target)] =
+        ENDS.map(|names| columns_named(headings, names).into_iter().exactly_one())
+    {
+        return Some(([source, target], true));
+    }
+    let filled: Vec<_> = headings
+        .iter()
+        .positions(|heading| !heading.is_empty())
+        .collect();
+    let first = *filled.first_chunk()?;
+    let is_pair = |[a, b]: &[usize; 2]| {
+        headings[*a].contains('1') && headings[*a].replace('1', "2") == headings[*b]
+    };
+    // Such as `node1_pub` and `node2_pub`.
+    let pairs: Vec<_> = filled
+        .iter()
+        .copied()
+        .array_combinations()
+        .filter(is_pair)
+        .collect();
+    let shares_labels = |ends: &[usize; 2]| {
+        let [sources, targets] = ends.map(|end| {
+            rows.clone()
+                .filter_map(|row| row.get(end).copied())
+                .collect::<HashSet<_>>()
+        });
+        !sources.is_disjoint(&targets)
+    };
+    match pairs[..] {
+        [only] => Some((only, true)),
+        _ if filled.len() == 2 => Some((first, false)),
+        _ => Some((pairs.into_iter().chain([first]).find(shares_labels)?, false)),
+    }
+}
+
+pub(super) struct EdgeList {
+    /// The rows as CSV, each on the line that it has in the file.
+    text: String,
+    lines: u64,
+    headings: Vec<String>,
+    ends: [usize; 2],
+}
+
+impl EdgeList {
+    pub(super) fn parse(text: &str, warnings: &mut Vec<String>) -> Result<Self, LineError> {
+        let lines = data_lines(text);
+        let (first_line, first) = lines
+            .clone()
+            .next()
+            .ok_or((1, format!("there are no rows; {LAYOUT}")))?;
+        let delimiter = delimiter_of(first);
+        let rows = lines
+            .clone()
+            .map(|(line, text)| (line, cells(text, delimiter)));
+        let (first, later) = (
+            cells(first, delimiter),
+            rows.clone().skip(1).map(|(_, row)| row),
+        );
+        let Some((start, _)) = first.iter().positions(|cell| !cell.is_empty()).next_tuple() else {
+            return Err((first_line, LAYOUT.to_owned()));
+        };
+        // As a link, a row whose labels occur nowhere else would be disconnected from the others.
+        let is_label = |cell: &&str| is_number(cell) || later.clone().any(|row| row.contains(cell));
+        let is_header =
+            start > 0 || later.clone().next().is_some() && !first[..2].iter().any(is_label);
+        let mut list = Self {
+            text: String::new(),
+            lines: 1,
+            headings: Vec::new(),
+            ends: [0, 1],
+        };
+        if is_header {
+            // R writes no heading above the names of the rows.
+            let is_named = |(_, text): (u64, &str)| {
+                text.starts_with('"') && cells(text, delimiter).len() > first.len()
+            };
+            let shift = usize::from(lines.clone().nth(1).is_some_and(is_named));
+            list.headings.resize(shift, String::new());
+            list.headings.extend(first.iter().map(ToString::to_string));
+            let is_certain;
+            (list.ends, is_certain) = find_ends(&list.headings, &later).ok_or_else(|| {
+                let remedy = "name one of them source, and one target";
+                (
+                    first_line,
+                    format!("the header does not say which columns have the nodes; {remedy}"),
+                )
+            })?;
+            if !is_certain {
+                let [a, b] = list.ends.map(|end| shown(&list.headings[end]));
+                warnings.push(format!(
+                    "has no columns source and target, so {a} and {b} on line {first_line} were \
+                     read as their headings"
+                ));
+            }
+        }
+        let mut width = is_header.then_some(list.headings.len());
+        for (line, mut row) in rows.skip(is_header.into()) {
+            let attributes = row.pop_if(|cell| !is_header && cell.starts_with('{'));
+            // This also rejects adjacency lists, GML and Pajek files, which would give wrong links.
+            let expected = *width.get_or_insert(row.len());
+            if row.len() != expected {
+                return Err((
+                    line,
+                    format!(
+                        "the row has {}, and line {first_line} has {expected}; {LAYOUT}",
+                        format::count(row.len(), "cell")
+                    ),
+                ));
+            }
+            list.push(line, row, attributes.unwrap_or_default())?;
+        }
+        Ok(list)
+    }
+
+    /// Adds a row. Each of its `attributes`, such as `{'latency_ms': 12}`, is a further column.
+    fn push<'a>(
+        &mut self,
+        line: u64,
+        mut row: Vec<&'a str>,
+        attributes: &'a str,
+    ) -> Result<(), LineError> {
+        let unnamed = self.headings.len() + 1..=row.len();
+        self.headings
+            .extend(unnamed.map(|number| format!("column {number}")));
+        let pairs = cells(attributes.trim_matches(['{', '}']), ',');
+        for (key, value) in pairs.into_iter().filter_map(|pair| pair.split_once(':')) {
+            let [key, value] = [key, value].map(|text| text.trim_matches([' ', '\'', '"']));
+            let known = self.headings.iter().position(|heading| heading == key);
+            let index = known.unwrap_or(self.headings.len());
+            self.headings
+                .extend(known.is_none().then(|| key.to_owned()));
+            row.resize(row.len().max(index + 1), "");
+            // NumPy writes a number as `np.float64(12.5)`.
+            row[index] = value
+                .strip_prefix("np.")
+                .and_then(|call| call.split(['(', ')']).nth(1))
+                .unwrap_or(value);
+        }
+        if self.headings.len() > MAX_COLUMNS {
+            return Err((
+                line,
+                format!("there are more than {MAX_COLUMNS} columns; {LAYOUT}"),
+            ));
+        }
+        self.text.extend((self.lines..line).map(|_| '\n'));
+        self.lines = line;
+        for cell in row {
+            self.text.extend(["\"", &cell.replace('"', "\"\""), "\","]);
+        }
+        Ok(())
+    }
+
+    /// The table, and the columns of the two nodes.
+    pub(super) fn table(&self) -> (Table<'_>, [usize; 2]) {
+        (
+            Table::with_headings(&self.text, self.headings.clone()),
+            self.ends,
+        )
+    }
+}
