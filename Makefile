@@ -140,9 +140,10 @@ test-wheel: dist #- Install the wheel in a new environment, and run nodes and th
 	@deploy/setup python
 	DIST="$(CARGO_TARGET_DIR)/dist" $(TEST_PYTHON) -m wheel -s
 
-test-site: site #- Play the playground's lessons in three browsers, and compare its records with the native ones
-	@deploy/setup browsers
+test-site: site #- Check the lessons' claims in 100 seeds, play them in three browsers, and compare the playground's records with the native ones
+	@deploy/setup browsers node
 	$(BUILD_BINARY)
+	QUARRY_SITE="$(CARGO_TARGET_DIR)/site" node --import ./tests/pages/loader.mjs --test-reporter=spec tests/pages/claims/lessons.mjs
 	QUARRY_SITE="$(CARGO_TARGET_DIR)/site" $(TEST_BROWSER) -m site --numprocesses 2
 
 check-macos: #- Type-check the program for macOS on Apple silicon

@@ -92,6 +92,7 @@ const OWN: &[(&str, &str)] = embed!("assets/":
     "model/view.js",
     "pictures/blocks.js",
     "pictures/edited-chain.js",
+    "pictures/fork.js",
     "pictures/hash.js",
     "pictures/ledger.js",
     "pictures/merkle.js",

@@ -35,7 +35,7 @@ CLASS_TASKS = {
     "eclipse": [
         ["Cut them off"],
         ["Pay the victim", "The attacker mines"],
-        ["Alice mines", "Alice mines", "Reconnect"],
+        ["Spend it again", "Alice mines", "Alice mines", "Reconnect"],
     ],
 }
 STUDENTS = int(os.environ.get("QUARRY_COURSE_STUDENTS", "3"))
@@ -371,6 +371,9 @@ def test_partition_task_survives_a_heal_and_reloads_whichever_branch_wins(open_r
     room.play_steps("partition")
     node = room.me()["node"]
     room.follow_screen(1)
+    with room.projector.expect_response("**/api/action"):
+        room.press("Return to the network", room.projector)
+    assert room.me()["away"]
     room.lab.act(action="heal")
     room.lab.act(action="return", node=node)
     room.press("Leave the network")

@@ -294,6 +294,15 @@ def test_caption_about_a_stopped_node_gives_way_until_it_runs_again(play, name, 
     lesson.expect_caption(title)
 
 
+@pytest.mark.long
+def test_typing_goes_to_the_picture_without_a_click(play):
+    lesson = play("hashing")
+    lesson.go_to("A hash gives every change away")
+    lesson.page.keyboard.type("Ada and Dan")
+    expect(lesson.panel.locator("input")).to_have_value("Ada and Dan")
+    lesson.expect_caption("A hash gives every change away")
+
+
 def test_fees(play):
     lesson = play("fees")
     waiting, newest = "[data-state=waiting]", ".lp-block:first-child li"
@@ -436,9 +445,9 @@ def test_eclipse(play, attacker_wins_first):
         lesson.press("Pay the victim", "The attacker mines")
         lesson.expect_goals(2)
         lesson.expect_lanes(
-            "victim attacker payment 1 confirmation", "alice bob carol payment not seen"
+            "victim attacker tea 1 confirmation", "alice bob carol tea not seen"
         )
-        lesson.press(*["Alice mines"] * honest_blocks, "Reconnect")
+        lesson.press("Spend it again", *["Alice mines"] * honest_blocks, "Reconnect")
     lesson.expect_completion()
     expect(lesson.panel).to_contain_text("Left behind")
     lesson.switch_to("dashboard")
@@ -459,7 +468,6 @@ def test_selfish(play_with_miners):
     lesson.go_to("Withholding is a risk")
     expect(stale).to_have_text("selfish")
     lesson.go_to("More than its share, in the long run")
-    lesson.wait_until(lambda: len(lesson.lab.events("block")) > 20)
     lesson.lab.act(action="mining", on=False)
 
     selfish = lesson.numbers["selfish"]
@@ -504,7 +512,8 @@ def test_every_step_of_a_class_fits_each_screen_in_spanish(page, start_class, na
         expect(shown).to_be_visible(timeout=MINING_TIMEOUT_SECONDS * 1000)
         if "question" in caption:
             student.answer(step, 2)
-            expect(page.locator(".choice b").nth(1)).to_have_text("1")
+            expect(page.locator("#question footer")).to_contain_text("1 respuesta")
+        expect(page.locator(".lesson-bar .join-url")).to_contain_text("/join")
         for screen in [PHONE, {"width": 1920, "height": 1080}, PROJECTOR]:
             page.set_viewport_size(screen)
             assert_legible(page, f"es-{name}-{step:02}")

@@ -60,6 +60,17 @@ test("class sees its tally, and then how many were right or what most chose", ()
   assert.deepEqual(resolve(view, null), ["Which?Most chosen: A / C (2 of 5)"]);
 });
 
+test("open question shows only the number of answers", () => {
+  const log = new Log("Alice");
+  const caption = { ...CAPTION, step: 1, waiting: true, question: QUESTION };
+  log.add("class");
+  log.add("caption", caption);
+  log.add("tally", { step: 1, counts: [2, 1, 2] });
+  const card = questionCard(log.view(), caption);
+  assert.deepEqual(texts(card, ".choice"), ["A", "B", "C"]);
+  assert.match(texts(card, "footer")[0], /5 answers/);
+});
+
 test("lone learner is told whether the choice was right", () => {
   const view = new Log("Alice").view();
   assert.deepEqual(resolve(view, null), []);

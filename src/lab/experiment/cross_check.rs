@@ -86,7 +86,7 @@ impl CrossCheck {
             Event::Partition { ref groups } => {
                 let side = |nodes: &Vec<usize>| nodes.iter().copied().map(NodeRef::from).collect();
                 let action = match groups[..] {
-                    [] => Action::Heal {},
+                    [] => Action::Heal { students: None },
                     _ => Action::Cut {
                         groups: groups.iter().map(side).collect(),
                         fund: None,
@@ -136,7 +136,7 @@ impl CrossCheck {
         let config = unlinked(&scenario.config, seen);
         let changes = self.changes.into_iter().filter(|(_, action)| {
             !scenario.attackers.is_empty()
-                || !matches!(action, Action::Cut { .. } | Action::Heal {})
+                || !matches!(action, Action::Cut { .. } | Action::Heal { .. })
         });
         let changes = changes.map(|(time, action)| (duration(time - started), action));
         let replay = scenario.replay(config, changes, real.len() as u32)?;

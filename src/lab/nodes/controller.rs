@@ -265,7 +265,9 @@ impl Controller {
         let processes = |verb| self.processes().ok_or(LabError::Unavailable(verb));
         match action {
             Action::Cut { groups, fund } => network_actions::cut(reconciler, groups, *fund),
-            Action::Heal {} => network_actions::heal(reconciler),
+            Action::Heal { students } => {
+                network_actions::heal(reconciler, students.unwrap_or(true))
+            }
             Action::Wait(wait) => agreement::wait(reconciler, *wait),
             Action::Link(change) => network_actions::link(reconciler, change),
             Action::Shares { shares } => network_actions::set_shares(reconciler, shares),

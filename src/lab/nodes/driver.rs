@@ -217,7 +217,7 @@ fn perform(controller: &Controller, operation: &Operation) -> Result<(), LabErro
     match operation {
         Operation::Apply(action) => {
             let outcome = controller.apply(action)?;
-            if outcome.blocks.is_empty() && !matches!(action, Action::Heal {}) {
+            if outcome.blocks.is_empty() && !matches!(action, Action::Heal { .. }) {
                 return Ok(());
             }
         }

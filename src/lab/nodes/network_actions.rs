@@ -60,10 +60,10 @@ pub(super) fn cut(
 }
 
 /// Waits until the nodes converge, so that the user's next command sees the reorg.
-pub(super) fn heal(reconciler: &Reconciler) -> Result<Outcome, LabError> {
+pub(super) fn heal(reconciler: &Reconciler, with_students: bool) -> Result<Outcome, LabError> {
     // Send every control again, which also undoes what the user has changed over RPC.
     reconciler.forget_controls();
-    let outcome = if reconciler.change(|desired| Ok(desired.heal()))? {
+    let outcome = if reconciler.change(|desired| Ok(desired.heal(with_students)))? {
         "healed"
     } else {
         "not cut"

@@ -113,6 +113,7 @@ function draw() {
   render(byId("notice"), classNotices(view));
   if (view.isLessonView) drawLessonStage(view);
   else drawDashboard();
+  transport.onDraw(view);
   // On a slow device or with a large network, these parts get at most a fifth of the time.
   const end = performance.now();
   slowDue = end + Math.max(SLOW_REDRAW_MS, 4 * (end - start));
@@ -169,7 +170,7 @@ function update(records) {
       view.set({ t: Infinity, step: null, tab: null, isEnlarged: false });
       view.dismiss();
       view.followsLesson = hasSteps;
-      view.choices.clear();
+      view.choices = new Map(story.model.choices);
       view.classroom.showInvitation(null);
       tree.follow();
       // In the next lab, the number belongs to another node.

@@ -165,7 +165,7 @@ impl<'a> Pacer<'a> {
         };
         let waits = matches!(
             action,
-            Action::Heal {} | Action::Add {} | Action::Start { .. }
+            Action::Heal { .. } | Action::Add {} | Action::Start { .. }
         );
         if waits {
             self.simulator.begin_catch_up();

@@ -60,7 +60,11 @@ define_action!(
             fund: Option<bool>,
         },
         /// Ends the partition, and brings up the topology's links that are down.
-        Heal {},
+        Heal {
+            /// Whether the students who have left the network return too. The default is true.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            students: Option<bool>,
+        },
         /// Waits until the running nodes on each side of a partition have the same tip and mempool.
         Wait(Wait),
         /// Changes or creates the link between two nodes. A setting that is omitted keeps its value.

@@ -66,6 +66,25 @@ pub enum Panel {
     Network,
 }
 
+impl Panel {
+    /// Whether it draws the payment of the latest `inspect` or `tamper` action.
+    pub(crate) const fn needs_inspection(self) -> bool {
+        matches!(
+            self,
+            Self::Ledger
+                | Self::Copies
+                | Self::Payments
+                | Self::BlockHash
+                | Self::Chain
+                | Self::Mining
+                | Self::Block
+                | Self::Coins
+                | Self::Key
+                | Self::Signature
+        )
+    }
+}
+
 /// A question for the audience.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 pub struct Question {

@@ -396,10 +396,14 @@ impl DesiredState {
     }
 
     /// Restores the topology. Returns false if it was intact.
-    pub fn heal(&mut self) -> bool {
+    pub fn heal(&mut self, with_students: bool) -> bool {
         let mut was_broken = !self.groups.is_empty();
         self.groups.clear();
-        was_broken |= self.return_students();
+        if with_students {
+            was_broken |= self.return_students();
+        } else {
+            self.connect_students();
+        }
         for link in self.links.values_mut().filter(|link| link.in_topology) {
             was_broken |= !mem::replace(&mut link.up, true);
         }
@@ -636,9 +640,9 @@ mod tests {
         };
         desired.change_link(&down).unwrap();
         assert_eq!(open(&desired), [(1, 2)]);
-        assert!(desired.heal());
+        assert!(desired.heal(true));
         assert_eq!(desired, intact);
-        assert!(!desired.heal());
+        assert!(!desired.heal(true));
     }
 
     #[test]
@@ -668,7 +672,7 @@ mod tests {
     fn added_node_joins_the_ring_with_an_average_share() {
         let mut desired = ring(3);
         assert_eq!(desired.add_node(None).unwrap(), 4);
-        desired.heal();
+        desired.heal(true);
         assert_eq!(open(&desired), [(1, 2), (1, 4), (2, 3), (3, 4)]);
         assert!(
             desired

@@ -165,7 +165,10 @@ impl Conditions<'_> {
             FixedHashRates => needs(scenario.actions().all(|action| {
                 matches!(
                     action,
-                    Action::Traffic { .. } | Action::Cut { .. } | Action::Heal {} | Action::Link(_)
+                    Action::Traffic { .. }
+                        | Action::Cut { .. }
+                        | Action::Heal { .. }
+                        | Action::Link(_)
                 )
             })),
             FixedNetwork => needs(scenario.is_steady()),

@@ -70,3 +70,23 @@ pub(super) struct Timeline {
     pub(super) end: End,
     pub(super) assertions: Vec<Condition>,
 }
+
+impl Timeline {
+    /// Warns of the first picture that has no payment to show. In a task, the learner can make one.
+    pub(super) fn empty_picture(&self) -> Option<String> {
+        let early = self.steps.iter().take_while(|step| {
+            !matches!(
+                step.action,
+                Some(Action::Inspect { .. } | Action::Tamper { .. })
+            )
+        });
+        let caption = early.flat_map(|step| &step.caption).find(|caption| {
+            caption.task.is_none() && caption.show.is_some_and(Panel::needs_inspection)
+        })?;
+        Some(format!(
+            "the picture of {:?} will be empty; choose its payment in that step or an earlier one, \
+             with action = \"inspect\" and payment = \"LABEL\"",
+            caption.title
+        ))
+    }
+}

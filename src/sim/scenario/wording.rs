@@ -8,7 +8,9 @@ use crate::model::action::Action;
 pub(super) const fn doing(action: &Action) -> &'static str {
     match action {
         Action::Cut { .. } => "splitting the network",
-        Action::Heal {} => "healing the network, and waits for the nodes to exchange their blocks",
+        Action::Heal { .. } => {
+            "healing the network, and waits for the nodes to exchange their blocks"
+        }
         Action::Link(_) => "changing a link",
         Action::Mine { .. } | Action::Fund { .. } => "mining, and waits for the blocks to arrive",
         Action::Pay(_) | Action::Traffic { .. } => "making payments",

@@ -22,7 +22,7 @@ const MAX_MINED: u32 = 10_000;
 pub(super) const fn waits_for_sync(action: &Action) -> bool {
     matches!(
         action,
-        Action::Heal {} | Action::Fund { .. } | Action::Add {} | Action::Start { .. }
+        Action::Heal { .. } | Action::Fund { .. } | Action::Add {} | Action::Start { .. }
     )
 }
 
@@ -38,8 +38,8 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
             world.follow_desired();
             Ok(world.desired.cut_outcome(&world.desired.groups, &running))
         }
-        Action::Heal {} => {
-            let was_cut = change(world, |desired| Ok(desired.heal()))?;
+        Action::Heal { .. } => {
+            let was_cut = change(world, |desired| Ok(desired.heal(true)))?;
             world.follow_desired();
             Ok(Outcome::done(if was_cut { "healed" } else { "not cut" }))
         }

@@ -100,7 +100,7 @@ fn action(command: &NetworkCommand) -> Option<Action> {
             fund: *fund,
             groups: groups.iter().map(|group| group.0.clone()).collect(),
         },
-        NetworkCommand::Heal => Action::Heal {},
+        NetworkCommand::Heal => Action::Heal { students: None },
         NetworkCommand::Wait { timeout, nodes } => Action::Wait(Wait {
             timeout: *timeout,
             nodes: *nodes,

@@ -95,7 +95,7 @@ fn action_of(key: char, pace: Option<Pace>) -> Option<Action> {
             groups: Vec::new(),
             fund: None,
         },
-        'h' => Action::Heal {},
+        'h' => Action::Heal { students: None },
         'p' => Action::Speed {
             speed: None,
             paused: Some(!pace?.paused),

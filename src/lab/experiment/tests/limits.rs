@@ -111,6 +111,10 @@ fn setting_that_distorts_a_result_causes_a_warning() {
             "at most 500 s",
         ),
         (
+            "step = [{ title = 'Change', show = 'coins' }]",
+            "will be empty",
+        ),
+        (
             &attacked("'selfish'", "model = { hop_delay = 0, reaction_delay = 0 }"),
             "simultaneous",
         ),

@@ -1,9 +1,10 @@
-// The coins in each node's wallet, and how they have changed since the lesson's previous step.
+// The coins in each node's wallet, and how they have changed since the lesson last showed them.
 
 import { h } from "../common/dom.js";
 import { tr } from "../common/language.js";
+import { winningHash } from "../pictures/parts.js";
 import { nameTag } from "./names.js";
-import { previousStepEnd } from "./steps.js";
+import { previousStepEnd, stepsOf } from "./steps.js";
 
 /** @typedef {import("../model/view.js").View} View */
 
@@ -15,13 +16,29 @@ const MAX_ROWS = 36;
 /** Fees would fill the panel with decimals. @param {number} amount */
 const rounded = (amount) => String(Number(amount.toFixed(2)));
 
+/** The learner's latest block, if the task is to mine one. @param {View} view */
+function minedInTask({ caption, snapshot }) {
+  const { plan = [], learner } = caption?.task ?? {};
+  if (!plan.some(({ control }) => control === "mine")) return null;
+  const block = [...snapshot.blocks.values()].findLast(({ miner }) => miner === learner);
+  return block && winningHash(block);
+}
+
 /** @param {View} view */
 export function balancesLessonPanel(view) {
   const { model, snapshot } = view;
   const nodes = snapshot.nodes.filter(({ balance }) => balance);
   if (!nodes.length) return h("p.lp-empty", null, tr("No node has reported its coins."));
   const isCrowded = nodes.length > MAX_LARGE_ROWS;
-  const since = previousStepEnd(view);
+  // A sender loses the coins several steps before the recipient has them.
+  const { step = 0, show } = view.caption ?? {};
+  const earlier = stepsOf(model).findLast(
+    ({ caption }) => show === "balances" && caption.show === show && caption.step < step,
+  );
+  const since = earlier?.t ?? previousStepEnd(view);
+  const period = earlier
+    ? tr("± since step {step}", { step: earlier.caption.step })
+    : tr("± since the last step");
   const top = Math.max(
     1,
     ...nodes.map(({ balance }) => Number(balance?.confirmed) + Number(balance?.pending)),
@@ -73,9 +90,10 @@ export function balancesLessonPanel(view) {
       "header.lp-title",
       null,
       h("h3", null, tr("Everyone’s coins")),
-      since !== undefined && h("small", null, tr("± since the last step")),
+      since !== undefined && h("small", null, period),
     ),
     h(isCrowded ? "ul.lp-balances.many" : "ul.lp-balances", null, rows),
+    minedInTask(view),
     nodes.length > rows.length &&
       h("p.lp-note", null, tr("and {count} more", { count: nodes.length - rows.length })),
   ];

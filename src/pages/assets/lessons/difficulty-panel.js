@@ -51,6 +51,13 @@ function measure({ model, snapshot }) {
   return { intervals, means, difficulties };
 }
 
+/** Whether the lab's miners, and no others, all work on one chain. @param {View["snapshot"]} snapshot */
+const isHashRateKnown = ({ model, mining, nodes, parts, best }) =>
+  mining &&
+  parts.length === 1 &&
+  nodes.every((node) => node.isStudent || (node.state === "up" && !node.isAttacker)) &&
+  ![...best].slice(0, MEAN_BLOCKS).some(({ miner }) => model.isStudent(miner ?? 0));
+
 /** @param {View} view @param {number} factor The present hash rate. */
 function controls(view, factor) {
   /** @param {string} label @param {number} by */
@@ -88,6 +95,15 @@ export function difficultyLessonPanel(view, show) {
     [t, factorAt(t)],
     [changes[i] ?? now, factorAt(t)],
   ]);
+
+  // An average of few blocks is mostly luck, and one of many lags behind a change.
+  const showsExpected = show === "difficulty" && isHashRateKnown(view.snapshot);
+  /** @type {Point[]} */
+  const expected = [...difficulties.map(([t]) => t), ...changes]
+    .filter((t) => t >= start)
+    .sort((a, b) => a - b)
+    .map((t) => [t, (target * (difficulties.findLast(([at]) => at <= t)?.[1] ?? 1)) / factorAt(t)]);
+  const curve = showsExpected ? expected : means;
 
   /** @param {number} t */
   const x = (t) => ((100 * (t - start)) / span).toFixed(2);
@@ -127,7 +143,7 @@ export function difficultyLessonPanel(view, show) {
   const slowest = INTERVAL_RANGE * target;
   const highest = Math.max(...visible([...difficulties, ...rates]).map(([, value]) => value));
   const top = 3 * Math.ceil((1.1 * highest) / 3);
-  const [mean, difficulty] = [means.at(-1)?.[1], difficulties.at(-1)?.[1]];
+  const [mean, difficulty] = [curve.at(-1)?.[1], difficulties.at(-1)?.[1]];
   const marks = changes.map((t, i) => {
     // A label gives way to the next one where the two would overlap.
     const hasSpace = (changes[i + 1] ?? Infinity) - t > span / 16;
@@ -138,9 +154,9 @@ export function difficultyLessonPanel(view, show) {
       "figure.lp-chart",
       { "data-field": "interval" },
       heading(
-        tr("Time between blocks"),
+        showsExpected ? tr("Expected time between blocks") : tr("Time between blocks"),
         mean === undefined ? "–" : duration(mean),
-        `• ${tr("one block")}   ━ ${tr("average")}   ╌ ${tr("aim")}`,
+        `• ${tr("one block")}   ━ ${showsExpected ? tr("expected") : tr("average")}   ╌ ${tr("aim")}`,
       ),
       plot(
         [`${duration(slowest)}+`, duration(2 * target), duration(target), "0"],
@@ -158,7 +174,7 @@ export function difficultyLessonPanel(view, show) {
             .map((point) => `M${point}h0`)
             .join(""),
         }),
-        h("path.curve", { d: line(means, slowest) }),
+        h("path.curve", { d: line(curve, slowest) }),
       ),
     ),
     show === "difficulty" &&

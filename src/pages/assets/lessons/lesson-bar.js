@@ -2,8 +2,9 @@
 
 import { h } from "../common/dom.js";
 import { languageMenu, tr, trParts } from "../common/language.js";
+import { transport } from "../common/transport.js";
 import { invitationButton } from "../dashboard/class-bar.js";
-import { joinCode } from "../dashboard/invitation.js";
+import { joinCode, joinUrl } from "../dashboard/invitation.js";
 import { homeLabel, nextLesson } from "./lesson-list.js";
 import { back, next, rewind } from "./steps.js";
 import { progressOf } from "./task.js";
@@ -55,6 +56,12 @@ function forwardButton(view, caption, isComplete) {
     return stepButton("next", move ? tr("Resume time to go on") : busy, move, { isPrimary: true });
   }
   const lesson = nextLesson(view);
+  if (transport.isLocal && !lesson && !status)
+    return h(
+      isComplete ? "a.button.primary" : "a.button",
+      { href: "manual/first-node.html", target: "_blank" },
+      tr("Run a real node"),
+    );
   const label = lesson ? tr("Next lesson") : homeLabel(view);
   if (status || !label) return null;
   const start = () => view.act({ action: "lesson", name: lesson?.name });
@@ -81,7 +88,7 @@ export const stepButtons = (view, caption, isComplete) =>
   h(
     "div.actions",
     { key: "actions" },
-    restartButton(view, caption),
+    !(transport.isLocal && view.isLessonView) && restartButton(view, caption),
     caption.status !== "restarting" && stepButton("back", tr("Back"), back(view)),
     forwardButton(view, caption, isComplete),
   );
@@ -100,9 +107,19 @@ export const standing = ({ step, steps }, isComplete) =>
     isComplete && h("span.badge.good", null, tr("Lesson complete")),
   );
 
+/** How many of the answers in a saved run were right. @param {View} view */
+function score({ model: { caption, choices } }) {
+  const answers = new Map(
+    caption.values.flatMap(({ resolution: it }) => (it?.answer ? [[it.step, it.answer]] : [])),
+  );
+  const count = [...answers].filter(([step, answer]) => choices.get(step) === answer).length;
+  const text = tr("Right answers: {count} of {total}", { count, total: answers.size });
+  return choices.size > 0 && answers.size > 0 && h("span.badge", null, text);
+}
+
 /** Says why nothing moves. @param {View} view @param {Caption} caption */
 function conditions(view, { status }) {
-  if (view.isSaved) return h("span.badge", null, tr("Saved run"));
+  if (view.isSaved) return [h("span.badge", null, tr("Saved run")), score(view)];
   if (view.connection === "gone")
     return h(status === "restarting" ? "span.badge" : "span.badge.bad", null, tr("Disconnected"));
   /** @param {string} text @param {string} action */
@@ -123,9 +140,18 @@ function joining(view) {
   if (!view.hasAccess) return h("a.button", { href: "join" }, tr("Join the class"));
   return (
     view.classroom.isOwner &&
-    invitationButton(view, trParts("Join with {code}", { code: joinCode(view) }))
+    invitationButton(view, [trParts("Join with {code}", { code: joinCode(view) }), joinUrl(view)])
   );
 }
+
+/** @param {View} view */
+export const lessonTools = (view) => [
+  languageMenu(view.page.redraw),
+  view.hasAccess &&
+    !!view.lessons?.lessons.length &&
+    h("button.button", { popovertarget: "lesson-list" }, tr("Lessons")),
+  viewButton(view),
+];
 
 /** @param {View} view @param {Caption} caption @param {boolean} isComplete */
 export const lessonBar = (view, caption, isComplete) =>
@@ -135,10 +161,7 @@ export const lessonBar = (view, caption, isComplete) =>
     standing(caption, isComplete),
     h("div.conditions", { "aria-live": "polite" }, conditions(view, caption)),
     joining(view),
-    languageMenu(view.page.redraw),
-    view.hasAccess &&
-      !!view.lessons?.lessons.length &&
-      h("button.button", { popovertarget: "lesson-list" }, tr("Lessons")),
-    viewButton(view),
+    // The playground has these in its menu.
+    !transport.isLocal && lessonTools(view),
     stepButtons(view, caption, isComplete),
   );

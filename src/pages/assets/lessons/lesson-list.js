@@ -35,7 +35,7 @@ export function lessonList(view) {
     /** @type {HTMLElement | null} */ (document.activeElement)?.blur();
     view.act({ action: "lesson", name });
   };
-  const rows = lessons.map(({ name, title, description }, i) =>
+  const rows = lessons.map(({ name, title, description, is_done }, i) =>
     h(
       "li",
       { key: name },
@@ -48,7 +48,7 @@ export function lessonList(view) {
           onclick: () => start(name),
         },
         h("span.ordinal", null, i + 1),
-        h("strong", null, tr(title)),
+        h("strong", null, tr(title), is_done && [" ", h("span.badge.good", null, tr("Done!"))]),
         h("span.muted", null, tr(description)),
       ),
     ),

@@ -22,6 +22,13 @@ export function listenToPresenter(view) {
     if (event.altKey || event.ctrlKey || event.metaKey || event.defaultPrevented) return;
     const target = /** @type {Element} */ (event.target);
     const isTyping = target.closest("input:not([type=range], [type=checkbox]), select, textarea");
+    // A step that says "Type your name" must not need a click first, or a D would switch the view.
+    const field = byId("lesson-panel").querySelector("input");
+    const isForField = (field?.inputMode === "decimal" ? /^\p{Nd}$/u : /^\S$/u).test(key);
+    if (field && isForField && !isTyping) {
+      field.focus();
+      return field.select();
+    }
     // A keyboard without Latin letters has the key in the same place.
     const isD = /^[a-z]$/i.test(key) ? key.toLowerCase() === "d" : code === "KeyD";
     if (isD && view.hasLesson && !isTyping && !event.repeat) toggleView(view);

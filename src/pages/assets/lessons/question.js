@@ -18,12 +18,18 @@ const sum = (counts) => counts.reduce((total, count) => total + count, 0);
 export function questionCard(view, { question, step, steps, waiting }) {
   if (!question) return null;
   const isClass = view.model.class.latest !== undefined;
-  const isOpen = view.isSaved ? !isClass : view.t === Infinity && (waiting || step === steps);
+  const isOpen = view.isSaved
+    ? !isClass && !view.model.choices.size
+    : view.t === Infinity && (waiting || step === steps);
+  // A live tally invites copying. The last step never closes, and can only ask for an opinion.
+  const latest = view.model.caption.latest;
+  const hidesTally = latest?.step === step && latest.waiting;
   const counts = view.model.tallies.get(step)?.at(view.t) ?? [];
   const total = sum(counts);
   const choices = question.choices.map((text, i) => {
     const count = counts[i] ?? 0;
     const style = { "--fill": `${(100 * count) / (total || 1)}%` };
+    if (isClass && hidesTally) return h("p.choice", { key: i }, h("span", null, tr(text)));
     if (isClass) return h("p.choice", { style }, h("span", null, tr(text)), h("b", null, count));
     const onclick = () => {
       if (isOpen) view.choices.set(step, i + 1);

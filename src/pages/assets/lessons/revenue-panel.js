@@ -1,6 +1,7 @@
 // Each miner's part of the best chain beside its share of the hash rate.
 
 import { h } from "../common/dom.js";
+import { byWork } from "../model/model.js";
 import { foundAgainstShare, minedBlocks } from "../model/statistics.js";
 import { tr, trCount } from "../common/language.js";
 import { percent } from "../common/words.js";
@@ -32,13 +33,17 @@ const bar = (kind, label, fraction) =>
 export function revenueLessonPanel(view) {
   const { snapshot } = view;
   const mined = minedBlocks(snapshot);
-  const kept = mined.filter((block) => snapshot.best.has(block));
+  // As in a report, an attacker's lead counts: the public blocks beside it are about to become stale.
+  const secret = snapshot.running.flatMap(({ isAttacker, tip }) => (isAttacker && tip) || []);
+  const [tip] = [snapshot.tip ?? [], secret].flat().sort(byWork);
+  const kept = mined.filter((block) => tip && snapshot.contains(tip, block));
   const shares = mined.length ? foundAgainstShare(snapshot, mined) : [];
   /** @param {import("../model/snapshot.js").LabNode[]} nodes @param {import("../common/dom.js").Child} name */
   const row = (nodes, name) => {
     const numbers = new Set(nodes.map(({ node }) => node));
     const own = mined.filter(({ miner }) => numbers.has(miner ?? 0));
     const inChain = own.filter((block) => snapshot.best.has(block)).length;
+    const earned = kept.filter(({ miner }) => numbers.has(miner ?? 0)).length;
     const withheld = own.filter((block) => snapshot.withheld.has(block)).length;
     const stale = own.filter(
       (block) => !snapshot.withheld.has(block) && snapshot.stateOf(block) === "stale",
@@ -75,7 +80,7 @@ export function revenueLessonPanel(view) {
         "div.lp-pair",
         null,
         comparison,
-        bar("revenue", tr("revenue"), inChain / (kept.length || 1)),
+        bar("revenue", tr("revenue"), earned / (kept.length || 1)),
       ),
     );
   };
@@ -104,6 +109,7 @@ export function revenueLessonPanel(view) {
           found: mined.length,
         }),
       ),
+      secret.length > 0 && [" ", tr("A withheld lead counts.")],
       kept.length < SMALL_SAMPLE && [" ", tr("With so few, luck can explain a large difference.")],
     ),
   ];

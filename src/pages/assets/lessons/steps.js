@@ -12,7 +12,7 @@ const INSTANT = 1e-7;
  * Returns the captions so far. The moment of each is the last at which it waited for Next.
  * @param {import("../model/model.js").Model} model
  */
-function stepsOf({ caption: { times, values }, horizon }) {
+export function stepsOf({ caption: { times, values }, horizon }) {
   /** @type {Map<number, Step>} */
   const steps = new Map();
   for (const [i, caption] of values.entries()) {

@@ -2,6 +2,7 @@
 
 import { byId, h, render } from "../common/dom.js";
 import { language, tr, trLater } from "../common/language.js";
+import { transport } from "../common/transport.js";
 
 /** @typedef {import("../model/view.js").View} View */
 
@@ -48,7 +49,7 @@ export function applyView({ isLessonView }) {
   const name = isLessonView ? "lesson" : "dashboard";
   if (document.body.dataset.view === name && byId("lesson").lang === language.code) return;
   document.body.dataset.view = name;
-  document.title = isLessonView ? tr("Quarry lesson") : "Quarry lab";
+  if (!transport.isLocal) document.title = isLessonView ? tr("Quarry lesson") : "Quarry lab";
   const translated = { lang: language.code, dir: language.direction };
   Object.assign(document.documentElement, isLessonView ? translated : { lang: "en", dir: "ltr" });
   Object.assign(byId("notice"), translated);

@@ -123,6 +123,8 @@ export class Model {
   tasks = new Map();
   /** How many students have chosen each answer, by step. @type {Map<number, History<number[]>>} */
   tallies = new Map();
+  /** A lone learner's answers by step, which only a saved run has. @type {Map<number, number>} */
+  choices = new Map();
   /** The total hash rate, as a multiple of that at the start. @type {History<number>} */
   hashRate = new History();
   /** The work of a block at difficulty 1. Null unless the chain retargets. @type {number | null} */
@@ -305,6 +307,9 @@ export class Model {
       }
       case "tally":
         entry(this.tallies, record.step, () => new History()).set(t, record.counts);
+        break;
+      case "choice":
+        this.choices.set(record.step, record.choice);
         break;
       case "hash_rate":
         this.hashRate.set(t, record.factor);

@@ -52,6 +52,7 @@
  *   | PaymentRecord | CaptionRecord | SpeedRecord | CensusRecord
  *   | ClassRecord | StudentRecord | BalanceRecord | TaskRecord | InspectionRecord
  *   | {type: "tally", step: number, counts: number[]}
+ *   | {type: "choice", step: number, choice: number}
  *   | {type: "attackers", nodes: number[]}
  *   | {type: "clock"} | {type: "truncated"} | {type: "started"}
  *   | {type: "connection", a: number, b: number, connected: boolean}
@@ -82,7 +83,7 @@
  * @typedef {{code: string | null, url: string | null, join_url: string | null, size: number,
  *   name: string, readmitting: boolean, limited_address: string | null,
  *   locked: boolean, paused: boolean, attacks: boolean, students: Student[]}} ClassStatus
- * @typedef {{lessons: {name: string, title: string, description: string}[],
+ * @typedef {{lessons: {name: string, title: string, description: string, is_done?: boolean}[],
  *   current: string | null, has_home: boolean}} LessonsResponse
  */
 

@@ -3,6 +3,7 @@
 import { h } from "../common/dom.js";
 import { tr, trCount, trLater, trParts } from "../common/language.js";
 import { parseDecimal } from "../common/numbers.js";
+import { forkPicture } from "./fork.js";
 import { merkleTree } from "./merkle.js";
 import {
   arrow,
@@ -160,6 +161,8 @@ export function blockPicture(chain, host) {
       "div.pic-aside",
       null,
       verdict(version, host),
+      version.response?.reason === "inconclusive" &&
+        forkPicture([chain.block.height - 1, ...chain.real.map(({ height }) => height)]),
       !!attempts &&
         h(
           "p",

@@ -63,6 +63,15 @@ export function shortened(text, { marksZeros = false, hue = hueOf(text) } = {}) 
 export const labelled = (field, label, value) =>
   h("p.pic-row", { "data-field": field }, h("span.muted", null, label), value);
 
+/** @param {{hash: string, height: number}} block */
+export const winningHash = ({ hash, height }) =>
+  h(
+    "p.pic.pic-won",
+    null,
+    tr("The hash of your block {number}:", { number: height }),
+    shortened(hash, { marksZeros: true }),
+  );
+
 export const arrow = () => h("span.pic-arrow", { "aria-hidden": "true" });
 
 /** @param {string} field @param {boolean} passes @param {string} text */

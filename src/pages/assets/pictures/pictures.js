@@ -43,7 +43,10 @@ function content(show, inspections, host) {
   }
 
   if (show === "hash") return hashPicture(edit, host);
-  if (!original) return h("p.muted", null, tr("There is no payment to show yet."));
+  if (!original) {
+    const remedy = tr("A lesson chooses one with the action “inspect”.");
+    return h("p.muted", null, tr("There is no payment to show yet."), " ", remedy);
+  }
   if (show === "coins") return coinsPicture(original, host);
   if (show === "key") return keyPicture(original);
   if (show === "signature") return signaturePicture(original, inspections, host);

@@ -3,7 +3,7 @@
 import { h } from "../common/dom.js";
 import { language, tr } from "../common/language.js";
 import { icon } from "../common/widgets.js";
-import { coins } from "../pictures/parts.js";
+import { coins, winningHash } from "../pictures/parts.js";
 import { lostText } from "./finds.js";
 import { plainMiner } from "./mining.js";
 import { needsTabs, nextMove, paymentsFor, presentGoal } from "./moves.js";
@@ -155,7 +155,7 @@ export function taskView(me, task, hasFees, page) {
       null,
       plan.map((each, position) => goalRow(each, position, me.lesson?.met ?? 0)),
     ),
-    find && plan.some(({ control }) => control === "mine") && fate(me, find),
+    find && plan.some(({ control }) => control === "mine") && [fate(me, find), winningHash(find)],
     learner !== null && me.node === null && note(tr("Your node is starting…")),
     goal && [
       controls(me, task, goal, hasFees, page),

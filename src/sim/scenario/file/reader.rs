@@ -85,6 +85,7 @@ fn parse(
         let (mut config, desired, attackers) =
             network::validate(&file, root, &mut reader, programs, backend, may_rotate)?;
         let timeline = dry_run::validate(&file, root, &mut config, desired, &attackers)?;
+        reader.inputs.warnings.extend(timeline.empty_picture());
         Ok((config, attackers, timeline, reader.inputs))
     };
     let (config, attackers, timeline, inputs) = match validate(true) {
