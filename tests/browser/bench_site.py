@@ -36,7 +36,7 @@ def first_step(browser, url):
         session = context.new_cdp_session(page)
         session.send("Network.enable")
         session.send("Network.emulateNetworkConditions", NETWORK)
-        page.goto(url)
+        page.goto(url + "#scenario=hashing")
         return page.evaluate(FIRST_STEP)
 
 

@@ -23,7 +23,7 @@ TASKS = {
     "eclipse": [
         ["Cut them off"],
         ["Pay the victim", "The attacker mines"],
-        ["Alice mines", "Alice mines", "Reconnect"],
+        ["Spend it again", "Alice mines", "Alice mines", "Reconnect"],
     ],
     "selfish": [["Mine a block"]],
 }
@@ -55,7 +55,12 @@ SLOW = {"timeout": MINING_TIMEOUT_SECONDS * 1000}
 
 def press(page, *names):
     for name in names:
-        page.get_by_role("button", name=name, exact=True).last.click()
+        button = page.get_by_role("button", name=name, exact=True).last
+        folded = page.locator("#menu").get_by_text(name, exact=True)
+        expect(button.or_(folded).first).to_be_attached()
+        if folded.count():
+            page.locator("[popovertarget=menu]").click()
+        button.click()
         expect(page.locator("body.busy")).to_have_count(0)
 
 
@@ -90,9 +95,69 @@ def test_lesson_is_completed_and_handed_in(page, open_phone, site, tmp_path, nam
     expect(page.locator("#lesson")).to_contain_text("Lesson complete")
     assert_legible(page, f"site-{name}-done")
     expect(page.get_by_text("to hand it in")).to_be_visible()
+    expect(page.get_by_role("link", name="Run a real node")).to_have_count(int(name == "selfish"))
     assert page.url.endswith(f"#scenario={name}")
     page.goto(save(page, tmp_path).as_uri())
     expect(page.locator("#lesson")).to_contain_text("Lesson complete")
+
+
+@pytest.mark.parametrize("language", ["en", "es"])
+def test_every_question_is_in_sight_on_a_small_phone(open_phone, site, language):
+    phone = open_phone(viewport={"width": 390, "height": 664}, locale=language)
+    for name in TASKS:
+        lesson = tomllib.loads((ROOT / f"src/sim/scenario/builtin/{name}.toml").read_text())
+        load(phone, f"{site}#scenario={name}")
+        for number, step in enumerate((s for s in lesson["step"] if "title" in s), start=1):
+            shown = phone.locator(f'#lesson[data-step="{number}"][data-status=""]')
+            expect(shown).to_be_visible(**SLOW)
+            expect(shown).to_have_attribute("lang", language)
+            assert_legible(phone, f"small-{language}-{name}-{number:02}")
+            if "question" in step:
+                card, bar = (phone.locator(s).bounding_box() for s in ("#question", ".lesson-bar"))
+                assert phone.evaluate("scrollY") == 0
+                assert card["y"] + card["height"] <= bar["y"], (name, number)
+                # The longest wrong answer takes the most space in the next step.
+                choices = phone.locator(".choice").all()
+                wrong = [c for at, c in enumerate(choices, start=1) if at != step.get("answer")]
+                max(wrong, key=lambda choice: len(choice.inner_text())).click()
+            phone.keyboard.press("PageDown")
+
+
+def test_progress_survives_a_reload_and_free_play_and_is_handed_in(page, site, tmp_path):
+    load(page, site)
+    expect(page.locator("#front")).to_contain_text("proof-of-work blockchain")
+    expect(page.locator(".primary:visible")).to_have_text("Start the first lesson")
+    page.get_by_role("link", name="Signatures").click()
+    press(page, "The miner gets them", "Next", "A secret that only Alice has")
+
+    def expect_answers():
+        expect(page.locator("#question")).to_be_visible()
+        expect(page.locator(".resolution")).to_contain_text("You chose: The miner gets them")
+        expect(page.locator(".choice[aria-pressed=true]")).to_contain_text("A secret")
+
+    expect_answers()
+    load(page)
+    expect_answers()
+    press(page, "Free play")
+    expect(page.locator("#header")).to_contain_text("6 nodes")
+    page.go_back()
+    expect_answers()
+    page.goto(save(page, tmp_path).as_uri())
+    expect_answers()
+    expect(page.locator("#lesson")).to_contain_text("Right answers: 0 of 1")
+
+    load(page, site)
+    page.get_by_role("link", name="Continue: Signatures").click()
+    for step in range(2, 8):
+        expect(page.locator("#lesson")).to_have_attribute("data-step", str(step))
+        press(page, "Next")
+    press(page, "Pay Bob 2 coins", "Mine a block")
+    expect(page.locator("[data-lesson=signatures]")).to_contain_text("Done!")
+    page.once("dialog", lambda dialog: dialog.accept())
+    press(page, "Restart")
+    expect(page.locator(".choice[aria-pressed=false]")).to_have_count(3)
+    load(page, site)
+    expect(page.locator("#front li:has(b)")).to_have_text("Signatures ✓")
 
 
 @pytest.mark.parametrize("name", COMPARED)
@@ -117,7 +182,8 @@ def test_records_are_those_of_the_native_simulator(page, site, quarry, tmp_path,
 
 def test_scenario_is_edited_and_shared_as_text(page, open_phone, site):
     markup = "<img src=x onerror=alert(1)> é"
-    load(page, site)
+    load(page, site + "#scenario=hashing")
+    expect(page.locator("#lesson h2")).to_have_text("Who keeps the ledger?")
     press(page, "Edit or share")
     editor = page.get_by_label("Scenario", exact=True)
     editor.fill("title = 1 2")
@@ -153,6 +219,7 @@ def test_bad_links_are_refused(page, site):
         expect(page.locator("#playground .refusal")).to_contain_text(cause)
     page.get_by_role("link", name="Go to the first lesson").click()
     expect(page.locator("#lesson h2")).to_have_text("Who keeps the ledger?")
+    press(page, "Menu")
     with page.expect_popup() as manual:
         page.get_by_role("link", name="Get real nodes").click()
     expect(manual.value.locator("#real-nodes")).to_be_visible()

@@ -5,7 +5,6 @@ import { tr } from "../common/language.js";
 
 /** Only a built-in scenario has a name. @typedef {{name?: string, text: string}} Scenario */
 
-const FIRST_LESSON = "hashing";
 /** Maximum size of a scenario: ten times that of the longest lesson. */
 const MAX_KB = 64;
 /** Compressed bytes are read in pieces of this size, because each can grow a thousandfold. */
@@ -36,16 +35,17 @@ async function inflate(code) {
 }
 
 /**
- * Returns the scenario of an address, or throws the reason why there is none.
+ * Returns the scenario of an address, or null for the front page. Throws if the address is invalid.
  * @param {string} hash
  * @param {(name: string) => string | undefined} builtIn
- * @returns {Promise<Scenario>}
+ * @returns {Promise<Scenario | null>}
  */
 export async function readAddress(hash, builtIn) {
   const parameters = new URLSearchParams(hash.slice(1));
   const code = parameters.get("text");
   if (code === null) {
-    const name = parameters.get("scenario") ?? FIRST_LESSON;
+    const name = parameters.get("scenario");
+    if (name === null) return null;
     const text = builtIn(name);
     if (!text) throw new Error(tr("There is no scenario “{name}”.", { name: name.slice(0, 40) }));
     return { name, text };

@@ -1,7 +1,8 @@
-// The bar above the dashboard: what the playground is, and the controls of the whole run.
+// The bar above the dashboard: the state and the controls of the whole run. A lesson folds those into a menu.
 
-import { h } from "../common/dom.js";
+import { byId, h } from "../common/dom.js";
 import { tr } from "../common/language.js";
+import { lessonTools } from "../lessons/lesson-bar.js";
 import { saveFile } from "../model/api.js";
 import { saved_run } from "./simulator.js";
 
@@ -12,7 +13,12 @@ const ALL_RECORDS = 2 ** 31;
 async function save(run) {
   const { records } = await run.send({ type: "records", position: "0", limit: ALL_RECORDS });
   const name = `quarry-${run.scenario.name ?? "run"}.html`;
-  if (records) saveFile(new Blob([saved_run(records)], { type: "text/html" }), name);
+  if (!records) return;
+  const log = JSON.parse(records);
+  // The log must end with its clock record.
+  for (const [step, choice] of run.progress.choices)
+    log.splice(-1, 0, { t: log.at(-1).t, type: "choice", step, choice });
+  saveFile(new Blob([saved_run(JSON.stringify(log))], { type: "text/html" }), name);
 }
 
 /** @param {string} label @param {(() => unknown) | false | null} act */
@@ -22,39 +28,61 @@ export function button(label, act) {
   return h("button.button", { disabled: !act, onclick }, label);
 }
 
-/** @param {import("./lab.js").Lab} lab @param {() => void} edit */
-export function bar(lab, edit) {
+/** @param {{target: Element}} event */
+const closeMenu = ({ target }) => target.closest("button, a") && byId("menu").hidePopover();
+
+/**
+ * @param {import("./lab.js").Lab} lab
+ * @param {import("../model/view.js").View | undefined} view
+ * @param {() => void} edit
+ */
+export function bar(lab, view, edit) {
   const { run, starting } = lab;
   const failure = lab.refusal ?? run?.failure;
   const isRunning = starting || (run && !run.isStopped);
   const last = run?.scenario ?? lab.wanted;
-  return [
+  const title = view?.lessons?.lessons.find(({ name }) => name === run?.scenario.name)?.title;
+  const saveRun = run && !run.isClosed && (() => save(run));
+  const about = h(
+    "span.about",
+    null,
+    tr("These nodes are simulated in your browser."),
+    " ",
+    h("a", { href: "manual/playground.html#real-nodes", target: "_blank" }, tr("Get real nodes")),
+  );
+  const controls = [
+    button(tr("Free play"), () => lab.openBuiltIn("free-play")),
+    button(tr("Edit or share"), edit),
+    button(tr("Save the run"), saveRun),
+    isRunning
+      ? button(tr("Stop"), () => lab.stop())
+      : button(tr("Run again"), last && (() => lab.open(last))),
+  ];
+  const menu = run && view?.isLessonView && [
+    h("button.button", { popovertarget: "menu" }, tr("Menu")),
     h(
-      "span.about",
-      null,
-      tr("These nodes are simulated in your browser."),
-      " ",
-      h("a", { href: "manual/playground.html#real-nodes", target: "_blank" }, tr("Get real nodes")),
+      "nav.card",
+      { id: "menu", popover: true, onclick: closeMenu },
+      lessonTools(view),
+      button(tr("Restart"), () => lab.restart()),
+      controls,
+      about,
     ),
+  ];
+  return [
+    h("a.name", { href: "#", translate: "no" }, "Quarry"),
+    menu ? h("span", null, title && tr(title)) : about,
     h(
       "span.state",
       { role: "status" },
       run && !run.scenario.name && h("span.badge", null, tr("Edited scenario")),
-      h("span.badge.warn.reminder", null, tr("Save the run to hand it in.")),
+      h("span.reminder", null, button(tr("Save the run to hand it in."), saveRun)),
       starting && h("span.badge", null, tr("Starting")),
+      lab.isResuming && h("span.badge", null, tr("Returning to your step…")),
       !starting && run?.isStopped && h("span.badge.warn", null, tr("The run has stopped.")),
     ),
-    h(
-      "span.controls",
-      null,
-      button(tr("Free play"), () => lab.openBuiltIn("free-play")),
-      button(tr("Edit or share"), edit),
-      button(tr("Save the run"), run && !run.isClosed && (() => save(run))),
-      isRunning
-        ? button(tr("Stop"), () => lab.stop())
-        : button(tr("Run again"), last && (() => lab.open(last))),
-    ),
+    h("span.controls", { key: menu ? "menu" : "all" }, menu || controls),
     failure && h("p.refusal", { role: "alert" }, failure.error),
-    !run && !starting && h("a", { href: "./" }, tr("Go to the first lesson")),
+    !run && !starting && h("a", { href: "#scenario=hashing" }, tr("Go to the first lesson")),
   ];
 }

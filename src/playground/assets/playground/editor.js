@@ -5,6 +5,7 @@ import { tr } from "../common/language.js";
 import { saveFile } from "../model/api.js";
 import { addressOf } from "./address.js";
 import { button } from "./bar.js";
+import { store } from "./progress.js";
 import { built_in, built_in_names } from "./simulator.js";
 
 export class Editor {
@@ -66,6 +67,7 @@ export class Editor {
 
   async #run() {
     const scenario = this.#scenario;
+    store(scenario, { step: 1 });
     const hasStarted = await this.lab.open(scenario);
     this.#base = this.lab.wanted?.text ?? "";
     if (!hasStarted) return this.#showError();

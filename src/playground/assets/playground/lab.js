@@ -1,6 +1,8 @@
 // The playground's lab: the present run, and the one that is about to replace it.
 
+import { tr } from "../common/language.js";
 import { addressOf, readAddress } from "./address.js";
+import { rewindIfDone, store } from "./progress.js";
 import { Run } from "./run.js";
 import { built_in } from "./simulator.js";
 
@@ -18,6 +20,8 @@ export class Lab {
   wanted = null;
   /** Why it did not start. @type {import("./run.js").Failure | null} */
   refusal = null;
+  /** The run goes on behind the front page. */
+  showsFront = false;
 
   /** @param {WebAssembly.Module} module @param {() => void} onChange */
   constructor(module, onChange) {
@@ -25,10 +29,26 @@ export class Lab {
     this.onChange = onChange;
   }
 
+  get isResuming() {
+    return !!this.run?.progress.isResuming && !this.run.isStopped;
+  }
+
   /** Starts the scenario of the address. */
   async followAddress() {
     const scenario = await readAddress(location.hash, built_in).catch((e) => this.#refuse(e));
-    if (scenario) await this.#start(scenario);
+    const returns = this.showsFront && !this.run?.isStopped && scenario?.text === this.run?.scenario.text;
+    this.showsFront = scenario === null;
+    if (scenario && !returns) await this.#start(scenario);
+    else this.onChange();
+  }
+
+  /** Starts the present scenario from its first step. */
+  async restart() {
+    const { run } = this;
+    const question = tr("Start this lesson again, without your answers?");
+    if (!run || (run.progress.choices.size && !confirm(question))) return;
+    store(run.scenario, { step: 1, answers: {} });
+    await this.open(run.scenario);
   }
 
   /**
@@ -44,6 +64,7 @@ export class Lab {
 
   /** @param {string} name */
   openBuiltIn(name) {
+    rewindIfDone(name);
     return this.open({ name, text: built_in(name) ?? "" });
   }
 

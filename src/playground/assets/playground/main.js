@@ -1,13 +1,14 @@
-// Starts the playground: the simulator, the bar and the editor, and then the dashboard.
+// Starts the playground: the simulator, the front page, the bar and the editor, and then the dashboard.
 
-import { byId, h, render } from "../common/dom.js";
+import { byId, h, render, renderOrHide } from "../common/dom.js";
 import { language, loadLanguage } from "../common/language.js";
 import { transport } from "../common/transport.js";
 import { bar } from "./bar.js";
 import { Editor } from "./editor.js";
+import { frontPage } from "./front.js";
 import { Lab } from "./lab.js";
 import { respond } from "./routes.js";
-import init from "./simulator.js";
+import init, { lessons } from "./simulator.js";
 
 const GZIP_MAGIC = 0x1f;
 
@@ -28,20 +29,34 @@ async function start() {
   await init({ module_or_path: module });
   const lab = new Lab(module, draw);
   const editor = new Editor(lab);
+  const course = JSON.parse(lessons());
+  /** @type {import("../model/view.js").View | undefined} */
+  let view;
 
   function draw() {
-    document.body.classList.toggle("has-run", lab.run !== null);
-    for (const part of [byId("playground"), editor.dialog]) part.lang = language.code;
+    const { classList } = document.body;
+    classList.toggle("has-run", lab.run !== null && !lab.showsFront);
+    classList.toggle("resuming", lab.isResuming);
+    for (const part of [byId("playground"), byId("front"), editor.dialog]) part.lang = language.code;
     const edit = () => editor.open();
-    render(byId("playground"), bar(lab, edit));
+    renderOrHide(byId("playground"), !lab.showsFront && bar(lab, view, edit));
+    renderOrHide(byId("front"), lab.showsFront && frontPage(course, view?.page.redraw ?? draw));
     editor.draw();
   }
 
   transport.isLocal = true;
   transport.fetch = (url, options) => respond(lab, url, options);
   await loadLanguage();
-  // The dashboard has the menu of the languages.
-  new MutationObserver(draw).observe(byId("lesson"), { attributeFilter: ["lang"] });
+  transport.onDraw = (drawn) => {
+    view = drawn;
+    if (view.model.lab?.started_at === lab.run?.startedAt) lab.run?.progress.follow(view);
+    draw();
+  };
+  byId("lesson-panel").before(byId("question"));
+  // The keys of the presenter would move through a lesson that is not in sight.
+  document.addEventListener("keydown", (event) => {
+    if (lab.showsFront || lab.isResuming) event.stopPropagation();
+  });
   // On a phone, each step starts at its caption.
   const { dataset } = byId("lesson");
   new MutationObserver(([{ oldValue }]) => oldValue !== dataset.step && scrollTo(0, 0)).observe(

@@ -1,5 +1,6 @@
 // Responds to the dashboard's requests as the lab's HTTP server does.
 
+import { stored } from "./progress.js";
 import { language, languages, lessons } from "./simulator.js";
 
 /** @typedef {import("./lab.js").Lab} Lab */
@@ -30,6 +31,7 @@ function events(lab, from) {
       const read = run?.send({ type: "records", position: start, limit: MESSAGE_RECORDS });
       const batch = await Promise.race([read, sleep(HEARTBEAT_MS)]);
       if (batch?.records && (batch.position !== start || performance.now() >= deadline)) {
+        if (run && start === "0") run.startedAt = JSON.parse(batch.records)[0]?.started_at;
         id = `${run?.number}-${batch.position}`;
         return batch.records;
       }
@@ -53,12 +55,14 @@ async function answer(lab, path, body) {
   if (kind === "languages") return JSON.parse(code ? language(code) : languages());
   if (kind === "lessons") {
     const current = run?.hasCaptions ? (run.scenario.name ?? "edited") : null;
-    return { lessons: JSON.parse(lessons()), current, has_home: false };
+    /** @param {{name: string}} lesson */
+    const marked = (lesson) => ({ ...lesson, is_done: stored(lesson).isDone });
+    return { lessons: JSON.parse(lessons()).map(marked), current, has_home: false };
   }
   if (!run) return { error: "no scenario is running" };
   const { action, name } = JSON.parse(body);
   if (action === "lesson") await lab.openBuiltIn(name);
-  else if (action === "restart") await lab.open(run.scenario);
+  else if (action === "restart") await lab.restart();
   else return run.send({ type: "request", path, body });
   return lab.refusal ?? { done: "the lesson starts" };
 }

@@ -1,6 +1,7 @@
 // The page's side of one run and its worker.
 
 import { tr } from "../common/language.js";
+import { Progress } from "./progress.js";
 
 /**
  * @typedef {{error: string, line?: number}} Failure
@@ -14,6 +15,8 @@ let lastNumber = 0;
 
 export class Run {
   number = ++lastNumber;
+  /** That of its `lab` record, which tells whether the page shows this run yet. */
+  startedAt = NaN;
   hasCaptions = false;
   isStopped = false;
   /** Whether the worker is gone, and the log with it. */
@@ -28,6 +31,7 @@ export class Run {
   /** @param {import("./address.js").Scenario} scenario @param {() => void} onChange */
   constructor(scenario, onChange) {
     this.scenario = scenario;
+    this.progress = new Progress(scenario);
     this.onChange = onChange;
     this.#worker.onmessage = ({ data: { id, body, failure, crash } }) => {
       if (crash) {
