@@ -64,7 +64,9 @@ fn jobs_and_shards_give_the_same_bytes() {
     assert_eq!(workspace.json("one/summary.json")["backend"], "simulator");
     let text = workspace.network(&format!("{SWEEP} --out three --jobs 3"), 0);
     assert_eq!(
-        text.lines().filter(|line| !line.starts_with('[')).count(),
+        text.lines()
+            .filter(|line| !line.starts_with('[') && !line.starts_with("limit: "))
+            .count(),
         4,
         "{text}"
     );

@@ -8,12 +8,10 @@ use quarry_core::util::format;
 use quarry_core::util::input::is_direction_mark;
 
 use super::config::{LabConfig, MAX_LISTED_NODES, NodeGroup};
-use super::values::NodeRef;
+use super::values::{MAX_NAME_LENGTH, NodeRef};
 use crate::error::LabError;
 
-/// Maximum length of a node's name, in characters. It allows a public key with an onion address.
-pub(crate) const MAX_NAME_LENGTH: usize = 256;
-/// The same for a student, whose name must fit on a phone.
+/// Maximum length of a student's name, which must fit on a phone.
 pub const MAX_STUDENT_NAME_LENGTH: usize = 32;
 
 /// How many groups, and how many ranges of each, a message about a large network lists.

@@ -46,7 +46,7 @@ pub(crate) fn is_missing(cell: &str) -> bool {
 }
 
 /// Whether a cell is a spreadsheet's error in any language, such as `#N/A`, `#WERT!` or `#####`.
-fn is_error(cell: &str) -> bool {
+pub(crate) fn is_error(cell: &str) -> bool {
     clean(cell).strip_prefix('#').is_some_and(|name| {
         let is_code = name
             .chars()

@@ -14,7 +14,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 
-use super::names::MAX_NAME_LENGTH;
+/// Maximum length of a node's name, in characters. It allows a public key with an onion address.
+pub(crate) const MAX_NAME_LENGTH: usize = 256;
 
 /// The JSON Schema of a value that is read from its text.
 pub(crate) struct NumberOrString;

@@ -6,10 +6,9 @@ use std::borrow::Cow;
 use super::warnings::has_limited_link;
 use crate::model::action::Action;
 use crate::model::chain::Retargeting;
-use crate::model::config::{BackendKind, Model, Relay};
+use crate::model::config::{BackendKind, Model, Relay, SAMPLED_ARRIVALS};
 use crate::scenario::Scenario;
 use crate::scenario::observations::Observations;
-use crate::simulator::SAMPLED_ARRIVALS;
 
 /// A real node relays a larger block in compact form.
 const MAX_WHOLE_BLOCK: usize = 64 << 10;

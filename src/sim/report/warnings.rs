@@ -89,7 +89,7 @@ pub fn warnings(
     if forces_ties
         && model.known_gamma().is_none()
         && model.reaction.is_zero()
-        && delays.is_some_and(|(delay, _)| delay < RESOLUTION)
+        && delays.is_some_and(|(delay, _)| delay <= RESOLUTION)
     {
         warnings.push(
             "without any delay, the order of simultaneous messages decides the ties, which says \

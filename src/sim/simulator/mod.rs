@@ -47,4 +47,6 @@ mod world;
 
 pub use engine::Simulator;
 pub use finds::GivenFind;
-pub use options::{Options, SAMPLED_ARRIVALS, Shortcuts};
+pub use options::{Options, Shortcuts};
+
+pub use crate::model::config::SAMPLED_ARRIVALS;

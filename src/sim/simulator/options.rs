@@ -6,9 +6,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::finds::GivenFind;
 
-/// The usual size of the sample for the delay statistics. Every sampled block is propagated.
-pub const SAMPLED_ARRIVALS: u64 = 1_000_000;
-
 /// The shortcuts that a simulation may take. They change its speed, and none of its results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shortcuts {

@@ -28,6 +28,9 @@ import { History } from "./history.js";
  * @property {Map<number, History<string>>} mempool By node number.
  * @property {Block[]} blocks One for each branch that includes the transaction.
  *
+ * The playground adds these records to a saved run. No lab writes them.
+ * @typedef {{t: number, type: "choice", step: number, choice: number}} Choice
+ *
  * @typedef {object} NodeHistory
  * @property {History<import("./records.js").NodeRecord>} record
  * @property {History<Block>} tip
@@ -234,7 +237,7 @@ export class Model {
     return [...(this.tasks.get(step)?.values() ?? [])].flatMap((history) => history.at(t) ?? []);
   }
 
-  /** @param {import("./records.js").LogRecord} record */
+  /** @param {import("./records.js").LogRecord | Choice} record */
   apply(record) {
     const { t } = record;
     this.now = Math.max(this.now, t);

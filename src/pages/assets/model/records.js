@@ -52,7 +52,6 @@
  *   | PaymentRecord | CaptionRecord | SpeedRecord | CensusRecord
  *   | ClassRecord | StudentRecord | BalanceRecord | TaskRecord | InspectionRecord
  *   | {type: "tally", step: number, counts: number[]}
- *   | {type: "choice", step: number, choice: number}
  *   | {type: "attackers", nodes: number[]}
  *   | {type: "clock"} | {type: "truncated"} | {type: "started"}
  *   | {type: "connection", a: number, b: number, connected: boolean}

@@ -75,11 +75,15 @@ pub(super) fn build<'a>(
     let file = path.map(|path| NodeFile::read(reader, (path, cursor.at("nodes")), &mut names));
     let (file, described) = (file.transpose()?, names.len());
     if file.is_none() {
+        // `--set links` replaces the whole network of a scenario that describes no node.
+        let may_grow = tables.is_empty()
+            && reader.is_flag(cursor.at("links"))
+            && !reader.is_flag(cursor.at("nodes"));
         let labels = links
-            .map(|links| links.other_names(&names, count))
+            .map(|links| links.other_names(&names, count, may_grow))
             .transpose()?;
         let count = count
-            .or(labels.as_ref().map(Vec::len))
+            .max(labels.as_ref().map(Vec::len))
             .unwrap_or(DEFAULT_NODES);
         let mut labels = labels.into_iter().flatten();
         for number in described + 1..=count {

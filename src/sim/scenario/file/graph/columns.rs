@@ -94,6 +94,10 @@ impl Column {
         })
     }
 
+    pub(super) const fn exists(&self) -> bool {
+        self.index.is_some()
+    }
+
     pub(super) fn text<'r>(&self, row: &'r StringRecord) -> Option<&'r str> {
         let cell = clean(row.get(self.index?)?);
         let is_blank = if self.kind == Kind::Text {

@@ -8,7 +8,7 @@ use quarry_core::util::format;
 use quarry_core::util::input::clean;
 
 use crate::model::limits::MAX_SIMULATED_LINKS;
-use crate::model::spreadsheet::shown;
+use crate::model::spreadsheet::{is_error, shown};
 use crate::model::table::{LineError, Table, columns_named};
 
 /// The headings of a link's two nodes.
@@ -55,7 +55,10 @@ fn delimiter_of(line: &str) -> char {
 fn data_lines(text: &str) -> impl Iterator<Item = (u64, &str)> + Clone {
     let is_data = |line: &str| {
         let content = line.trim_matches(|c: char| c.is_whitespace() || ",;|".contains(c));
-        !content.is_empty() && !content.starts_with(['#', '%']) && !content.starts_with("sep=")
+        let first = content.split([',', ';', '\t']).next().unwrap_or_default();
+        let is_comment =
+            content.starts_with(['#', '%']) && !(is_error(first) && first.contains(['/', '!']));
+        !content.is_empty() && !is_comment && !content.starts_with("sep=")
     };
     let has_size_line = text.trim_start_matches('%').starts_with("MatrixMarket");
     let lines = (1..)

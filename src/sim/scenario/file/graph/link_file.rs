@@ -32,16 +32,21 @@ impl<'a> LinkFile<'a> {
     }
 
     /// Returns the names of the nodes after the `described` ones, for a scenario without a file of nodes.
-    /// `count` is the number of all nodes, if the scenario states it.
+    /// `count` is the number of all nodes, if the scenario states it. With `may_grow`, the file can have more.
     pub(crate) fn other_names(
         &mut self,
         described: &NodeNames,
         count: Option<usize>,
+        may_grow: bool,
     ) -> Parsed<Vec<String>> {
         let labels = &self.list.labels;
         let is_new = |label: &Label| described.named(&label.name).is_none();
         let lowest = labels.iter().filter_map(|label| label.number).min();
         if let Some((count, lowest)) = count.zip(lowest)
+            && labels
+                .iter()
+                .filter_map(|label| label.number)
+                .all(|number| number - lowest.min(1) < count)
             && labels
                 .iter()
                 .all(|label| label.number.is_none() || is_new(label))
@@ -58,6 +63,7 @@ impl<'a> LinkFile<'a> {
         };
         let new: Vec<_> = (0..labels.len()).filter(is_first).collect();
         let needed = described.len() + new.len();
+        let count = count.filter(|count| !may_grow || *count >= needed);
         if let Some(count) = count.filter(|count| *count < needed) {
             let label = self.rarest(&new);
             return Err(self.origin.error(
@@ -107,17 +113,10 @@ impl<'a> LinkFile<'a> {
             |number| self.numbers.node(number, names),
         );
         node.ok_or_else(|| {
-            let reason = match self.numbers {
-                Numbers::Positions { first } => format!(
-                    "the scenario has the nodes {first} to {}; for others, set `nodes` in \
-                     [network] to their number or to a file that lists them",
-                    first + names.len() - 1
-                ),
-                Numbers::Labels => {
-                    "neither the file of nodes nor a [[node]] table has it".to_owned()
-                }
-            };
-            format!("unknown node {}: {reason}", label.shown())
+            format!(
+                "unknown node {}: neither the file of nodes nor a [[node]] table has it",
+                label.shown()
+            )
         })
     }
 

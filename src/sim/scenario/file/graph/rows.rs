@@ -36,6 +36,12 @@ fn unguarded(cell: &str) -> &str {
 
 /// Reads a whole number, to which a spreadsheet may have added decimals or a thousands separator.
 fn whole(cell: &str) -> Option<usize> {
+    // R writes 100000 as `1e+05`.
+    if cell.contains('+')
+        && let Ok(value @ 0.0..1e9) = cell.parse::<f64>()
+    {
+        return (value.fract() == 0.0).then_some(value as usize);
+    }
     let mut endings = [".0", ",0", ".00", ",00"].into_iter();
     let digits = endings
         .find_map(|zeros| cell.strip_suffix(zeros))
@@ -176,6 +182,9 @@ pub(super) fn parse_links(text: &str, warnings: &mut Vec<String>) -> Result<Link
         }))
     })?;
     let rows: Vec<_> = rows.into_iter().flatten().collect();
+    if latency.exists() && rows.iter().all(|row| row.settings.latency.is_none()) {
+        warnings.push("has a column latency without any value".to_owned());
+    }
     if let Some(line) = loops.first() {
         if rows.is_empty() {
             return Err((*line, "every row links a node to itself".to_owned()));

@@ -64,6 +64,11 @@ fn every_form_of_a_file_gives_the_same_links() {
 fn labels_are_names_or_positions() {
     let named = "node = [{ name = 'x' }, { name = 'y', count = 2 }]";
     for (text, rows, expected) in [
+        (
+            "network.nodes = 3",
+            "701,13\n13,7018",
+            "n13~n701, n13~n7018",
+        ),
         ("", "701,13\n13,7018", "n13~n701, n13~n7018"),
         ("", "\"(0, 0)\",\"(0, 1)\"", "(0 0)~(0 1)"),
         ("", "10.200.100.100,'=x", "=x~10.200.100.100"),
@@ -101,7 +106,11 @@ fn mistake_is_rejected_with_its_line() {
         ("", "a,#N/A", "line 2: expected a node"),
         ("", "a,b\nb,c\nd,e", "no links lead from d to a"),
         ("", "", "line 1: there are no rows"),
-        ("network.nodes = 3", "1,2\n2,7", "line 3: unknown node 7"),
+        (
+            "network.nodes = 3",
+            "1,2\n2,7\n2,3\n3,1",
+            "line 3: unknown node 7",
+        ),
         (
             "network.nodes = 3",
             "a,b\nbb,c\nc,a\nb,c",
@@ -210,6 +219,7 @@ fn edge_lists_of_other_tools_give_their_links() {
         "% sym positive\n% 2 3 3\n1\t2 5\n 2   3 0,5 # note\n",
         "%%MatrixMarket matrix coordinate pattern symmetric\n3 3 2\n2 1\n3 2\n",
         "1,2\n2,3\n9,9\n3,3.0\n",
+        "1 2e+00\n2 3\n",
         "1|2|-1\n2|3|0\n",
         "n1 n2\nn2 n3\n",
         ",0,1\n0,1,2\n1,2,3\n",
@@ -248,6 +258,7 @@ fn edge_list_that_cannot_be_used_gets_a_cause_and_a_remedy() {
             "1 2 {'latency_s': 1}\n\n1 2 {}",
             "line 3: line 1 gives this link other values",
         ),
+        ("1,2\n#N/A,2", "line 2: expected a node"),
         ("# nothing", "there are no rows"),
     ] {
         let error = load("", file, "").unwrap_err();
@@ -262,6 +273,7 @@ fn input_that_can_be_read_in_two_ways_causes_a_warning() {
         ("", "1 2\n2 2", "", "in 1 row, first on line 2"),
         ("", "1 2\n1 2", "", "parallel links"),
         ("", "1 2\n2 1", "", ""),
+        ("", "from,to,latency_ms\na,b,NA", "", "without any value"),
         ("", "1 2 50", "", "column 3"),
         ("", "x y\na b", "", "read as their headings"),
         ("", "a b\nb c\nc A", "", "read as one node"),
@@ -278,4 +290,15 @@ fn input_that_can_be_read_in_two_ways_causes_a_warning() {
             "{file}: {found}"
         );
     }
+}
+
+#[test]
+fn links_from_a_flag_give_a_built_in_scenario_their_nodes() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "1 2\n1 3\n1 5\n1 8\n1 13").unwrap();
+    let flags = [("links", file.path().to_str().unwrap()), ("nodes", "5")]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let load = |flags| Scenario::load("stale-rate", flags, &[], BackendKind::Simulator);
+    assert_eq!(load(&flags[..1]).unwrap().config.nodes[5].name, "n13");
+    assert!(load(&flags).unwrap_err().to_string().contains("nodes = 6"));
 }
