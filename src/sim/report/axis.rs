@@ -127,12 +127,18 @@ impl Axis {
     }
 }
 
-/// Cuts `text` to `width` characters, of which the last is then an ellipsis.
+/// Cuts `text` to `width` characters, of which one is then an ellipsis. Peer IDs, paths and the members of
+/// a group differ at their ends.
 pub(super) fn shorten(text: &str, width: usize) -> String {
     if text.chars().count() <= width {
         return text.to_owned();
     }
-    text.chars().take(width - 1).chain(['…']).collect()
+    let end = text.chars().skip(text.chars().count() - width / 2);
+    text.chars()
+        .take((width - 1) / 2)
+        .chain(['…'])
+        .chain(end)
+        .collect()
 }
 
 #[cfg(test)]

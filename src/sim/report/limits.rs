@@ -87,6 +87,10 @@ fn of_links(scenario: &Scenario, seen: &Observations) -> Vec<Limit> {
              hold for its own network, and those of --repeat for the mean of all such networks.",
         ),
         (
+            scenario.inputs.keeps_random_network,
+            "The intervals hold only for the one random network that topology_seed keeps.",
+        ),
+        (
             scenario.inputs.has_built_in_regions,
             "The built-in regions apply round-trip times one way, as SimBlock does, so they \
              overstate latencies and stale rates.",
@@ -179,7 +183,7 @@ fn of_timeline(scenario: &Scenario) -> Vec<Limit> {
         (
             scenario.given_finds.is_some(),
             "The given finds replace the scenario's block time, shares and [end], and do not react \
-             to the difficulty.",
+             to the difficulty or to a stopped node.",
         ),
     ]
 }

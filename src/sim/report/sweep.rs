@@ -120,6 +120,28 @@ impl Sweep {
         warnings
     }
 
+    /// Each warning once, with the first run that has it.
+    pub(super) fn distinct_warnings(&self) -> Vec<String> {
+        let mut runs: IndexMap<&String, Vec<&str>> = IndexMap::new();
+        for (_, directory, run) in self.runs() {
+            for text in &run.warnings {
+                runs.entry(text).or_default().push(directory);
+            }
+        }
+        let mut warnings = self.own_warnings();
+        warnings.extend(runs.iter().map(|(text, runs)| match runs.len() - 1 {
+            0 => format!("{}: {text}", runs[0]),
+            more => format!("{} and {more} more: {text}", runs[0]),
+        }));
+        warnings.extend(
+            self.points
+                .iter()
+                .filter(|point| point.runs.is_empty())
+                .flat_map(Point::warnings),
+        );
+        warnings
+    }
+
     /// Each limit that applies to any run, once.
     pub(super) fn limits(&self) -> Vec<Cow<'static, str>> {
         let simulated = self.runs().filter(|(_, _, run)| run.checksum.is_some());

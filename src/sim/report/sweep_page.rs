@@ -113,7 +113,7 @@ pub(super) fn render(sweep: &Sweep) -> (Markup, Vec<Plot>) {
         @if sweep.runs().count() > MAX_ROWS {
             p.banner { "The tables and the list of runs end after " (MAX_ROWS) " rows. results.csv and runs.csv have all runs." }
         }
-        (page::warnings(&sweep.warnings()))
+        (page::warnings(&sweep.distinct_warnings()))
         .grid { @for plot in &plots { (plot.render()) } }
         (page::limits(&sweep.limits()))
         @if !sweep.keys.is_empty() {

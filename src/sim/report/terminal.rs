@@ -1,11 +1,11 @@
 //! The results of a run or a sweep as lines of text for the terminal.
 
-use indexmap::{IndexMap, IndexSet};
+use indexmap::IndexSet;
 use quarry_core::util::format;
 
 use super::measurement::{TOO_FEW, Unit, featured};
 use super::run::Run;
-use super::sweep::{Point, Sweep};
+use super::sweep::Sweep;
 
 /// Maximum number of warnings that are printed for a run or a sweep.
 const MAX_PRINTED_WARNINGS: usize = 12;
@@ -98,24 +98,6 @@ pub fn sweep_lines(sweep: &Sweep) -> Vec<String> {
     let numbered = (1..=2 * MAX_LINES).zip(notes);
     lines.extend(numbered.map(|(number, text)| format!("[{number}] {text}")));
     lines.extend(sweep.limits().iter().map(|text| format!("limit: {text}")));
-    let mut runs: IndexMap<&String, Vec<&str>> = IndexMap::new();
-    for (_, directory, run) in sweep.runs() {
-        for text in &run.warnings {
-            runs.entry(text).or_default().push(directory);
-        }
-    }
-    let mut warnings = sweep.own_warnings();
-    warnings.extend(runs.iter().map(|(text, runs)| match runs.len() - 1 {
-        0 => format!("{}: {text}", runs[0]),
-        more => format!("{} and {more} more: {text}", runs[0]),
-    }));
-    warnings.extend(
-        sweep
-            .points
-            .iter()
-            .filter(|point| point.runs.is_empty())
-            .flat_map(Point::warnings),
-    );
-    lines.extend(warning_lines(&warnings));
+    lines.extend(warning_lines(&sweep.distinct_warnings()));
     lines
 }

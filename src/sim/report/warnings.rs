@@ -6,6 +6,7 @@ use super::assumptions::unmet_by_optimal;
 use super::highlights::Highlights;
 use super::traffic::TrafficPeriods;
 use crate::model::config::{Model, Relay};
+use crate::model::topology::Topology;
 use crate::model::values::LinkShape;
 use crate::scenario::Scenario;
 use crate::scenario::condition::Metric;
@@ -128,7 +129,8 @@ pub fn warnings(
 
 pub(super) fn has_limited_link(Scenario { config, .. }: &Scenario) -> bool {
     let mut of_links = config.links.iter().flat_map(|(_, link)| link.bandwidth);
-    config.link.bandwidth.is_some() || of_links.any(|bits| bits.0.is_some())
+    let is_replaced = matches!(&config.topology, Topology::Edges(edges) if edges.len() == of_links.clone().count());
+    config.link.bandwidth.is_some() && !is_replaced || of_links.any(|bits| bits.0.is_some())
 }
 
 /// The warnings about settings of the model that need another setting.
@@ -136,6 +138,11 @@ fn of_model(scenario: &Scenario) -> impl Iterator<Item = &'static str> {
     let (config, model, default) = (&scenario.config, &scenario.config.model, Model::default());
     let is_unlimited =
         !has_limited_link(scenario) && scenario.is_steady() && model.bandwidths.is_empty();
+    let changed = config
+        .links
+        .iter()
+        .map(|(_, link)| link.applied_to(config.link));
+    let mut shapes = changed.chain(config.links.is_empty().then_some(config.link));
     let warnings = [
         (
             model.miss_rate > 0.0 && model.relay != Relay::Compact,
@@ -154,9 +161,7 @@ fn of_model(scenario: &Scenario) -> impl Iterator<Item = &'static str> {
             "block_size delayed no block, because no link or node has a bandwidth",
         ),
         (
-            config.link.jitter > config.link.latency
-                && config.placement.is_none()
-                && config.links.is_empty(),
+            config.placement.is_none() && shapes.any(|shape| shape.jitter > shape.latency),
             "jitter exceeds latency and so raises the mean delay, because no delay is negative",
         ),
     ];

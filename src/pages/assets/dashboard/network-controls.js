@@ -10,8 +10,9 @@ import { count, shape } from "../common/words.js";
 /** @param {View} view */
 export function networkTitle({ model, snapshot }) {
   const usual = usualShape(snapshot.links);
-  const delay =
-    usual.length && `${usual.length < snapshot.links.length ? "mostly " : ""}${shape(usual[0])}`;
+  const others = snapshot.links.length - usual.length;
+  const common = usual.length && `${others ? "mostly " : ""}${shape(usual[0])}`;
+  const delay = others > usual.length ? "varied delays" : common;
   const { census, nodes, links } = snapshot;
   const size = census
     ? `${nodes.length} of ${count(census.nodes, "node")}`

@@ -50,7 +50,7 @@ export const DOWN_STATES = {
   unresponsive: "not responding",
 };
 
-const ROLE_NOTES = { attacker: "attacker, needs no links", away: "left the network" };
+const ROLE_NOTES = { attacker: "attacker", away: "left the network" };
 
 const ruler = /** @type {CanvasRenderingContext2D} */ (
   document.createElement("canvas").getContext("2d")

@@ -7,7 +7,7 @@ use quarry_core::util::input::{escape_controls, expand_home, read_text};
 use siphasher::sip::SipHasher13;
 
 use super::cursor::Cursor;
-use super::graph::Numbers;
+use super::numbers::Numbers;
 use crate::scenario::source::Source;
 
 /// The files from which a scenario was loaded, besides its own.
@@ -19,6 +19,8 @@ pub struct Inputs {
     pub warnings: Vec<String>,
     /// The meaning of numbers in the graph's files, and so in a file of finds.
     pub numbers: Numbers,
+    /// Whether `topology_seed` keeps one of many random networks.
+    pub(crate) keeps_random_network: bool,
     pub(crate) has_built_in_regions: bool,
 }
 

@@ -276,7 +276,7 @@ pub(super) fn check_connected(
     )))
 }
 
-/// Whether the run's seed decides on links or regions, among `linked` nodes that can have links.
+/// Whether a seed decides on links or regions, among `linked` nodes that can have links.
 pub(super) fn is_random(network: &NetworkTable, config: &LabConfig, linked: usize) -> bool {
     let has_choice =
         |named: &Topology| matches!(named, Topology::Random(degree) if degree + 1 < linked);
@@ -286,6 +286,5 @@ pub(super) fn is_random(network: &NetworkTable, config: &LabConfig, linked: usiz
         Some(OneOrList::One(named)) => has_choice(named),
         Some(OneOrList::List(_)) => false,
     };
-    network.topology_seed.is_none()
-        && (has_random_links || config.placement.iter().any(|placement| placement.is_random))
+    has_random_links || config.placement.iter().any(|placement| placement.is_random)
 }

@@ -8,6 +8,7 @@
 //! | `tables`, `values`, `step` | the types that serde reads from the tree |
 //! | `network`, `nodes`, `links`, `model`, `strategies`, `dry_run` | validate those types, and build the configuration and the timeline |
 //! | `inputs`, `matrix`, `graph` | read the CSV files that a scenario can name: latencies, links and nodes |
+//! | `numbers` | says which node a number in those files means |
 //! | `cursor`, `deserializer` | give every error its line and column |
 //! | `schema` | generates `docs/reference/scenario.schema.json` from the same types |
 
@@ -22,6 +23,7 @@ mod matrix;
 mod model;
 mod network;
 mod nodes;
+mod numbers;
 mod parameters;
 mod reader;
 #[cfg(test)]
@@ -34,7 +36,7 @@ mod tables;
 mod tests;
 mod values;
 
-pub use graph::Numbers;
 pub(super) use inputs::Inputs;
+pub use numbers::Numbers;
 pub(super) use reader::read;
 pub use strategies::GivenProgram;

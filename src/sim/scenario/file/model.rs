@@ -201,6 +201,17 @@ pub(super) fn placement(
                 .map(|name| find(&regions, name).map_err(|all| unknown(name, all)));
             given[node - 1] = index.transpose()?;
         }
+        if file
+            .rows
+            .iter()
+            .any(|(node, row)| row.region.as_deref() == Some("NA") && given[node - 1].is_none())
+        {
+            reader.inputs.warnings.push(
+                "the region NA in the file of nodes was read as a missing value, and not as North \
+                 America, so those nodes got random regions"
+                    .to_owned(),
+            );
+        }
     }
     for described in &nodes.tables {
         if let Some(name) = &described.table.region {

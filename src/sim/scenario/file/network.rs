@@ -38,13 +38,7 @@ pub(super) fn validate(
     let (network, cursor) = (&file.network, root.at("network"));
     let tables = nodes::number(&file.node, root.at("node"), backend)?;
     let mut link_file = link_file(network, cursor, reader)?;
-    let nodes = nodes::build(
-        (network, cursor),
-        tables,
-        link_file.as_mut(),
-        reader,
-        backend,
-    )?;
+    let nodes = nodes::build((file, cursor), tables, link_file.as_mut(), reader, backend)?;
     let mut model = model::model(file, root, backend)?;
     let placement = model::placement(file, root, &nodes, reader, backend)?;
     model.bandwidths = model::bandwidths(file, &nodes, placement.as_ref(), backend)?;
@@ -82,8 +76,8 @@ pub(super) fn validate(
     limits::check_traffic(traffic, backend).map_err(|error| cursor.at("traffic").invalid(error))?;
     let mining = network.mining.unwrap_or(true);
     let cursor = cursor.get("links").unwrap_or(cursor.at("topology"));
-    let (topology, links) = if let Some(file) = link_file {
-        let mut links = file.links(
+    let (topology, links) = if let Some(list) = link_file {
+        let mut links = list.links(
             names.names,
             |node| names.check_linked(node),
             backend,
@@ -92,7 +86,8 @@ pub(super) fn validate(
         reader
             .inputs
             .warnings
-            .extend(latency_warning(&links, network, placement.is_some()));
+            .extend(link_warnings(&links, file, root, placement.is_some()));
+        reader.inputs.has_built_in_regions &= links.iter().any(|(_, link)| link.latency.is_none());
         let mut tables = nodes.tables.iter().map(|described| described.table);
         if tables
             .any(|node| node.strategy.is_some() && node.linked.is_none() && node.peers.is_none())
@@ -148,40 +143,76 @@ pub(super) fn validate(
     links::check_connected(&desired, names, cursor)?;
     config.allow_disconnected = !attackers.is_empty();
     let inputs = &mut reader.inputs;
-    inputs
-        .warnings
-        .extend(inputs.numbers.warning(root, programs, names.names));
+    let honest = || names.linked().filter(|node| !names.is_attacker(*node));
+    if !config.model.linked_attackers.is_empty() && desired.components(honest()).len() > 1 {
+        inputs.warnings.push("all paths between some honest nodes lead through an attacker, which keeps their blocks \
+             from each other; the results include that advantage".to_owned());
+    }
+    inputs.warnings.extend(inputs.numbers.warning(
+        root,
+        programs.iter().map(|(node, _)| node),
+        names.names,
+    ));
     inputs.warnings.extend(config.chain.half_life_warning());
     Ok((config, desired, attackers))
 }
 
-/// Warns if links of a file have no latency at all, or if the file overrides every other latency.
-fn latency_warning(
+/// Warns if the file overrides a setting on all its links, or if some links get no latency at all.
+fn link_warnings(
     links: &[(Edge, LinkSettings)],
-    network: &NetworkTable,
+    file: &File,
+    root: Cursor<'_>,
     has_regions: bool,
-) -> Option<String> {
-    let blanks = links
-        .iter()
-        .filter(|(_, settings)| settings.latency.is_none())
-        .count();
-    if blanks == 0 && (has_regions || network.latency.is_some_and(|delay| !delay.0.is_zero())) {
-        let other = if has_regions {
-            "the regions"
-        } else {
-            "[network]"
-        };
-        return Some(format!(
-            "the file gives each of its links a latency, which replaces that of {other}"
-        ));
+) -> Vec<String> {
+    let network = &file.network;
+    let count = |is_blank: fn(&LinkSettings) -> bool| {
+        links.iter().filter(|(_, link)| is_blank(link)).count()
+    };
+    let blanks = count(|link| link.latency.is_none());
+    let [has_latency, has_jitter] = [network.latency, network.jitter]
+        .map(|delay| delay.is_some_and(|delay| !delay.0.is_zero()));
+    let has_bandwidth = network.bandwidth.is_some_and(|bits| bits.0.is_some());
+    let mut warnings = Vec::new();
+    for (key, other, is_set, blanks) in [
+        ("latency", "the regions", has_regions, blanks),
+        ("latency", "[network]", has_latency, blanks),
+        (
+            "jitter",
+            "[network]",
+            has_jitter,
+            count(|link| link.jitter.is_none()),
+        ),
+        (
+            "bandwidth",
+            "[network]",
+            has_bandwidth,
+            count(|link| link.bandwidth.is_none()),
+        ),
+    ] {
+        if is_set && blanks == 0 {
+            warnings.push(format!(
+                "the file gives each of its links a {key}, which replaces that of {other}"
+            ));
+        }
     }
-    ((1..links.len()).contains(&blanks) && network.latency.is_none() && !has_regions).then(|| {
-        format!(
-            "the file of links has no latency for {}, so that is 0; set `latency` in [network] \
-         for them",
-            format::count(blanks, "link")
-        )
-    })
+    let adds_links = links::adds_nodes(root)
+        || file
+            .link
+            .iter()
+            .any(|link| link.up == Some(true) && link.latency.is_none());
+    if (blanks > 0 || adds_links)
+        && blanks < links.len()
+        && network.latency.is_none()
+        && !has_regions
+    {
+        let which = match blanks {
+            0 => "the links that the scenario adds".to_owned(),
+            _ => format::count(blanks, "link"),
+        };
+        warnings.push(format!("the file of links has no latency for {which}, so that is 0; set `latency` in [network] \
+             for them"));
+    }
+    warnings
 }
 
 /// Reads the file of `links`. If it comes from `--set`, it replaces the scenario's own topology.

@@ -5,7 +5,7 @@ use std::ops::{Range, RangeInclusive};
 use super::cursor::{Cursor, Parsed};
 use super::graph::{LinkFile, NodeFile};
 use super::inputs::InputReader;
-use super::tables::{NetworkTable, NodeTable};
+use super::tables::{File, NetworkTable, NodeTable};
 use crate::model::config::{
     BackendKind, LabNodeConfig, NodeGroup, SHARES_TOLERANCE, remaining_group,
 };
@@ -63,27 +63,46 @@ pub(super) struct Nodes<'a> {
 
 /// The nodes of the tables come first. A file of nodes or of links can name the others.
 pub(super) fn build<'a>(
-    (network, cursor): (&NetworkTable, Cursor<'a>),
+    (scenario, cursor): (&File, Cursor<'a>),
     tables: Vec<Described<'a>>,
     links: Option<&mut LinkFile<'_>>,
     reader: &mut InputReader<'_>,
     backend: BackendKind,
 ) -> Parsed<Nodes<'a>> {
+    let network = &scenario.network;
     let path = network.nodes.as_ref().and_then(|nodes| nodes.as_path());
     let count = node_count(network, cursor, &tables, backend)?;
     let mut names = described_names(&tables)?;
     let file = path.map(|path| NodeFile::read(reader, (path, cursor.at("nodes")), &mut names));
     let (file, described) = (file.transpose()?, names.len());
     if file.is_none() {
-        // `--set links` replaces the whole network of a scenario that describes no node.
-        let may_grow = tables.is_empty()
+        let is_outside = |node| {
+            let found =
+                tables.get(tables.partition_point(|described| *described.nodes.end() < node));
+            found.is_some_and(|Described { table, .. }| {
+                table.strategy.is_some() && table.linked != Some(true)
+            })
+        };
+        // `--set links` replaces the whole network of a scenario that describes no node and no link.
+        let is_default = links.is_some()
+            && tables.is_empty()
+            && scenario.link.is_empty()
             && reader.is_flag(cursor.at("links"))
             && !reader.is_flag(cursor.at("nodes"));
         let labels = links
-            .map(|links| links.other_names(&names, count, may_grow))
+            .map(|links| {
+                links.other_names(
+                    &names,
+                    count,
+                    is_default,
+                    is_outside,
+                    &mut reader.inputs.warnings,
+                )
+            })
             .transpose()?;
         let count = count
-            .max(labels.as_ref().map(Vec::len))
+            .filter(|_| !is_default)
+            .or(labels.as_ref().map(Vec::len))
             .unwrap_or(DEFAULT_NODES);
         let mut labels = labels.into_iter().flatten();
         for number in described + 1..=count {

@@ -73,7 +73,7 @@ fn parse(
     let mut tree = document::parse(&source.text)?;
     // A mistyped `[parameters]` is reported as such, and not as a parameter that is missing.
     Cursor::root(&tree).check_keys(&FILE_KEYS)?;
-    let parameters = parameters::resolve(&mut tree, overrides)?;
+    let mut parameters = parameters::resolve(&mut tree, overrides)?;
     let root = Cursor::root(&tree);
     let mut file: File = deserialize(root)?;
     file.network.seed = Some(Whole(file.network.seed() + repeat));
@@ -88,14 +88,22 @@ fn parse(
         reader.inputs.warnings.extend(timeline.empty_picture());
         Ok((config, attackers, timeline, reader.inputs))
     };
-    let (config, attackers, timeline, inputs) = match validate(true) {
+    let (config, attackers, timeline, mut inputs) = match validate(true) {
         // A file for 0.3.0 can name a link that the topology has only without the rotation.
         Err(_) if links::has_odd_degree(&file.network) => validate(false),
         result => result,
     }?;
     let linked = config.nodes.len() - attackers.len() + config.model.linked_attackers.len();
+    let is_random = links::is_random(&file.network, &config, linked);
+    inputs.keeps_random_network = is_random && file.network.topology_seed.is_some();
+    if file.network.links.is_some()
+        && file.node.is_empty()
+        && let Some(nodes @ Value::Number(_)) = parameters.get_mut("nodes")
+    {
+        *nodes = config.nodes.len().into();
+    }
     Ok(Contents {
-        has_random_network: links::is_random(&file.network, &config, linked),
+        has_random_network: is_random && !inputs.keeps_random_network,
         default_topology: (file.network.topology.is_none() && file.network.links.is_none())
             .then(|| Topology::default_for(linked)),
         inputs,

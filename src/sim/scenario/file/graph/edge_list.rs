@@ -11,10 +11,11 @@ use crate::model::limits::MAX_SIMULATED_LINKS;
 use crate::model::spreadsheet::{is_error, shown};
 use crate::model::table::{LineError, Table, columns_named};
 
-/// The headings of a link's two nodes.
-pub(super) const ENDS: [&[&str]; 2] = [
-    &["source", "from", "src"],
-    &["target", "to", "dst", "dest", "destination"],
+/// The headings of a link's two nodes. Beside `from` and `to`, a `source` is that of the data.
+pub(super) const ENDS: [[&[&str]; 2]; 3] = [
+    [&["source"], &["target"]],
+    [&["from"], &["to"]],
+    [&["src", "source"], &["dst", "dest", "destination"]],
 ];
 /// Maximum number of columns, including NetworkX's attributes.
 const MAX_COLUMNS: usize = 64;
@@ -75,10 +76,12 @@ fn find_ends<'a>(
     headings: &[String],
     rows: &(impl Iterator<Item = Vec<&'a str>> + Clone),
 ) -> Option<([usize; 2], bool)> {
-    if let [Ok(source), Ok(target)] =
-        ENDS.map(|names| columns_named(headings, names).into_iter().exactly_one())
-    {
-        return Some(([source, target], true));
+    for ends in ENDS {
+        if let [Ok(source), Ok(target)] =
+            ends.map(|names| columns_named(headings, names).into_iter().exactly_one())
+        {
+            return Some(([source, target], true));
+        }
     }
     let filled: Vec<_> = headings
         .iter()
@@ -170,9 +173,31 @@ impl EdgeList {
                 ));
             }
         }
+        // pandas numbers the rows and the columns that have no names.
+        if !is_header && delimiter == ',' && later.clone().nth(1).is_some() {
+            if first.len() > 2
+                && (0_usize..).zip(rows.clone()).all(|(index, (_, row))| {
+                    row.first().is_some_and(|cell| cell.parse() == Ok(index))
+                })
+            {
+                warnings.push("has the row numbers in its first column, which was read as nodes; add a header".to_owned());
+            } else if first[..2] == ["0", "1"] && !later.clone().any(|row| row.contains(&"0")) {
+                warnings.push(
+                    "starts with 0,1, which was read as a link; a header must be source,target"
+                        .to_owned(),
+                );
+            }
+        }
         let mut width = is_header.then_some(list.headings.len());
         for (line, mut row) in rows.skip(is_header.into()) {
             let attributes = row.pop_if(|cell| !is_header && cell.starts_with('{'));
+            if attributes.is_some() && row.len() != 2 {
+                return Err((
+                    line,
+                    "expected two nodes before the attributes; if a label has a space, use tabs"
+                        .to_owned(),
+                ));
+            }
             // This also rejects adjacency lists, GML and Pajek files, which would give wrong links.
             let expected = *width.get_or_insert(row.len());
             if row.len() != expected {

@@ -4,7 +4,6 @@ use std::collections::{HashMap, HashSet};
 
 use quarry_core::util::format;
 
-use super::numbers::Numbers;
 use super::origin::Origin;
 use super::rows::{Label, LinkList, parse_links};
 use crate::model::config::BackendKind;
@@ -14,6 +13,7 @@ use crate::model::topology::{Edge, edge};
 use crate::model::values::{LinkSettings, LinkShape};
 use crate::scenario::file::cursor::{Cursor, Parsed};
 use crate::scenario::file::inputs::{InputReader, Inputs};
+use crate::scenario::file::numbers::Numbers;
 
 pub(in crate::scenario::file) struct LinkFile<'a> {
     origin: Origin<'a>,
@@ -32,40 +32,63 @@ impl<'a> LinkFile<'a> {
     }
 
     /// Returns the names of the nodes after the `described` ones, for a scenario without a file of nodes.
-    /// `count` is the number of all nodes, if the scenario states it. With `may_grow`, the file can have more.
+    /// `count` is the number of all nodes, if the scenario states it. With `is_default`, the file can have
+    /// another. `is_outside` tells the attackers that have no links.
     pub(crate) fn other_names(
         &mut self,
         described: &NodeNames,
         count: Option<usize>,
-        may_grow: bool,
+        is_default: bool,
+        is_outside: impl Fn(usize) -> bool,
+        warnings: &mut Vec<String>,
     ) -> Parsed<Vec<String>> {
         let labels = &self.list.labels;
         let is_new = |label: &Label| described.named(&label.name).is_none();
-        let lowest = labels.iter().filter_map(|label| label.number).min();
-        if let Some((count, lowest)) = count.zip(lowest)
-            && labels
-                .iter()
-                .filter_map(|label| label.number)
-                .all(|number| number - lowest.min(1) < count)
-            && labels
-                .iter()
-                .all(|label| label.number.is_none() || is_new(label))
-        {
-            let first = lowest.min(1);
-            self.numbers = Numbers::Positions { first };
-            return Ok((described.len()..count)
-                .map(|index| format!("n{}", first + index))
-                .collect());
-        }
         let mut seen = HashSet::new();
         let is_first = |index: &usize| {
             is_new(&labels[*index]) && seen.insert(labels[*index].name.to_ascii_lowercase())
         };
         let new: Vec<_> = (0..labels.len()).filter(is_first).collect();
         let needed = described.len() + new.len();
-        let count = count.filter(|count| !may_grow || *count >= needed);
+        let count = count.filter(|count| !is_default || *count == needed);
+        let lowest = labels.iter().filter_map(|label| label.number).min();
+        if let Some((count, lowest)) = count.zip(lowest)
+            && labels
+                .iter()
+                .filter_map(|label| label.number)
+                .map(|number| number - lowest.min(1))
+                .all(|index| index < count && !is_outside(index + 1))
+            && labels
+                .iter()
+                .all(|label| label.number.is_none() || is_new(label))
+        {
+            let first = lowest.min(1);
+            self.numbers = Numbers::Positions { first };
+            if lowest == first && (1..count).contains(&described.len()) {
+                warnings.push(format!(
+                    "the file of links has no node {}, so its numbers were read as positions, and \
+                     that node took the place of {first}; to choose a place, give the [[node]] \
+                     table a name such as n{first}",
+                    described[0]
+                ));
+            }
+            return Ok((described.len()..count)
+                .map(|index| format!("n{}", first + index))
+                .collect());
+        }
         if let Some(count) = count.filter(|count| *count < needed) {
             let label = self.rarest(&new);
+            let known: HashSet<_> = labels
+                .iter()
+                .filter_map(|label| described.named(&label.name))
+                .collect();
+            if let Some(node) =
+                (1..=described.len()).find(|node| !known.contains(node) && !is_outside(*node))
+            {
+                return Err(self.origin.error(label.line, format!("unknown node {}, and the file lacks the scenario's node {}; give each \
+                         [[node]] table the name of a node of the file, such as {}, and set `nodes` \
+                         in [network] to the number of all nodes", label.shown(), described[node - 1], label.name)));
+            }
             return Err(self.origin.error(
                 label.line,
                 format!(

@@ -5,14 +5,12 @@
 //! | `origin` | reads a file, and gives each error its path and line |
 //! | `rows`, `columns` | parse the two files, and their quantities |
 //! | `edge_list` | converts other formats of links to a table |
-//! | `numbers` | says which node a number means |
 //! | `node_file`, `link_file` | join each file with the nodes that the scenario describes |
 
 mod columns;
 mod edge_list;
 mod link_file;
 mod node_file;
-mod numbers;
 mod origin;
 mod rows;
 #[cfg(test)]
@@ -20,4 +18,3 @@ mod tests;
 
 pub(super) use link_file::LinkFile;
 pub(super) use node_file::NodeFile;
-pub use numbers::Numbers;

@@ -5,13 +5,13 @@ use std::fmt::Display;
 
 use indexmap::IndexMap;
 
-use super::numbers::Numbers;
 use super::origin::Origin;
 use super::rows::{NodeRow, parse_nodes};
 use crate::model::config::{MAX_LISTED_NODES, NodeGroup, SHARES_TOLERANCE};
 use crate::model::names::NodeNames;
 use crate::scenario::file::cursor::{Cursor, Parsed, Problem};
 use crate::scenario::file::inputs::InputReader;
+use crate::scenario::file::numbers::Numbers;
 
 /// Shares that are this close to their total stay as they are, so that a written file reads back exactly.
 const ROUNDING: f64 = 1e-9;

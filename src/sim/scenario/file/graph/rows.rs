@@ -137,7 +137,10 @@ pub(super) struct LinkList {
 
 pub(super) fn parse_links(text: &str, warnings: &mut Vec<String>) -> Result<LinkList, LineError> {
     let list;
-    let (table, ends) = if let Ok(found) = Table::find(text, ENDS) {
+    let (table, ends) = if let Some(found) = ENDS
+        .into_iter()
+        .find_map(|names| Table::find(text, names).ok())
+    {
         found
     } else {
         list = EdgeList::parse(text, warnings)?;
@@ -182,6 +185,19 @@ pub(super) fn parse_links(text: &str, warnings: &mut Vec<String>) -> Result<Link
         }))
     })?;
     let rows: Vec<_> = rows.into_iter().flatten().collect();
+    let padded = indexes
+        .keys()
+        .filter(|cell| cell.starts_with('0'))
+        .filter_map(|cell| {
+            let plain = cell.parse::<usize>().ok()?.to_string();
+            (plain != **cell && indexes.contains_key(&*plain)).then_some((cell, plain))
+        });
+    warnings.extend(padded.min().map(|(cell, plain)| {
+        format!(
+            "has {} and {plain}, which were read as one node",
+            shown(cell)
+        )
+    }));
     if latency.exists() && rows.iter().all(|row| row.settings.latency.is_none()) {
         warnings.push("has a column latency without any value".to_owned());
     }

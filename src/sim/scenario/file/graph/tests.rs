@@ -220,6 +220,7 @@ fn edge_lists_of_other_tools_give_their_links() {
         "%%MatrixMarket matrix coordinate pattern symmetric\n3 3 2\n2 1\n3 2\n",
         "1,2\n2,3\n9,9\n3,3.0\n",
         "1 2e+00\n2 3\n",
+        "from,to,source\n1,2,dns\n2,3,dns\n",
         "1|2|-1\n2|3|0\n",
         "n1 n2\nn2 n3\n",
         ",0,1\n0,1,2\n1,2,3\n",
@@ -259,6 +260,7 @@ fn edge_list_that_cannot_be_used_gets_a_cause_and_a_remedy() {
             "line 3: line 1 gives this link other values",
         ),
         ("1,2\n#N/A,2", "line 2: expected a node"),
+        ("Mr Hi Actor 2 {}", "has a space"),
         ("# nothing", "there are no rows"),
     ] {
         let error = load("", file, "").unwrap_err();
@@ -274,13 +276,46 @@ fn input_that_can_be_read_in_two_ways_causes_a_warning() {
         ("", "1 2\n1 2", "", "parallel links"),
         ("", "1 2\n2 1", "", ""),
         ("", "from,to,latency_ms\na,b,NA", "", "without any value"),
+        ("", "0,1\n1,2\n2,3", "", "starts with 0,1"),
+        ("", "0,1,2\n1,2,3\n2,3,1", "", "row numbers"),
+        ("", "7 1\n007 2", "", "read as one node"),
+        (
+            "network.bandwidth = '1mbit'",
+            "a b {'bandwidth': inf}",
+            "",
+            "a bandwidth, which replaces",
+        ),
+        (
+            "step = [{ action = 'add' }]",
+            "a b {'latency_s': 1}",
+            "",
+            "that the scenario adds",
+        ),
+        (
+            "network.nodes = 2\nnode = [{ name = 'n2' }]",
+            "0 1",
+            "",
+            "took the place of 0",
+        ),
+        (
+            "network.nodes = 3\nnode = [{ strategy = 'selfish', linked = false }]",
+            "0 1",
+            "",
+            "",
+        ),
+        (
+            "network.nodes = 3\nnode = [{ name = 'b', strategy = 'selfish', linked = true }]",
+            "a b\nb c",
+            "",
+            "through an attacker",
+        ),
         ("", "1 2 50", "", "column 3"),
         ("", "x y\na b", "", "read as their headings"),
         ("", "a b\nb c\nc A", "", "read as one node"),
         ("", "from,to\na,NA", "", "missing value"),
         ("", "from,to,latency_min\na,b,12", "", "read as minutes"),
         ("", "a b", "id,group\na,x\nb,NA", "missing value"),
-        ("", "a b", "id,region\na,europe\nb,NA", ""),
+        ("", "a b", "id,region\na,europe\nb,NA", "North America"),
         (link, "0 1\n1 2", "", "in the graph's files"),
         (link, "1 2\n2 3", "", ""),
     ] {
@@ -300,5 +335,6 @@ fn links_from_a_flag_give_a_built_in_scenario_their_nodes() {
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
     let load = |flags| Scenario::load("stale-rate", flags, &[], BackendKind::Simulator);
     assert_eq!(load(&flags[..1]).unwrap().config.nodes[5].name, "n13");
+    assert_eq!(load(&flags[..1]).unwrap().parameters["nodes"], 6);
     assert!(load(&flags).unwrap_err().to_string().contains("nodes = 6"));
 }

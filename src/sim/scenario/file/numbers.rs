@@ -1,8 +1,8 @@
 //! What a whole number means as a node in the CSV files of a run.
 
+use super::cursor::Cursor;
 use crate::model::names::NodeNames;
-use crate::scenario::file::cursor::Cursor;
-use crate::scenario::file::strategies::GivenProgram;
+use crate::model::values::NodeRef;
 
 /// The keys of a scenario whose values can be nodes.
 const NODE_KEYS: [&str; 11] = [
@@ -33,16 +33,16 @@ impl Numbers {
     }
 
     /// Warns if the scenario has a number that is another node in its graph files.
-    pub(in crate::scenario::file) fn warning(
+    pub(super) fn warning<'a>(
         self,
         root: Cursor<'_>,
-        programs: &[GivenProgram],
+        of_flags: impl Iterator<Item = &'a NodeRef>,
         names: &NodeNames,
     ) -> Option<String> {
         if self == Self::default() {
             return None;
         }
-        let mut references: Vec<_> = programs.iter().map(|(node, _)| node.0.clone()).collect();
+        let mut references: Vec<_> = of_flags.map(|node| node.0.clone()).collect();
         let mut open = root.entries();
         open.retain(|table| table.key != "parameters");
         while let Some(cursor) = open.pop() {
