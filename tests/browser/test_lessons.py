@@ -439,13 +439,14 @@ def test_eclipse(play, attacker_wins_first):
     expect(lesson.balance("victim")).to_have_text("10")
     lesson.switch_to("lesson")
     lesson.go_to_task()
+    expect(lesson.button("Spend it again")).to_be_disabled()
     for honest_blocks in [0, 2] if attacker_wins_first else [2]:
         lesson.press("Cut them off")
         lesson.expect_goals(1)
         lesson.press("Pay the victim", "The attacker mines")
         lesson.expect_goals(2)
         lesson.expect_lanes(
-            "victim attacker tea 1 confirmation", "alice bob carol tea not seen"
+            "victim attacker bait 1 confirmation", "alice bob carol bait not seen"
         )
         lesson.press("Spend it again", *["Alice mines"] * honest_blocks, "Reconnect")
     lesson.expect_completion()

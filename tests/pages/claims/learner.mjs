@@ -23,7 +23,10 @@ export class Learner {
   #position = "0";
 
   constructor(lesson, seed) {
-    const text = simulator.built_in(lesson).replace("[network]", `[network]\nseed = ${seed}`);
+    const text = simulator
+      .built_in(lesson)
+      .replace(/^seed = .*/m, "")
+      .replace("[network]", `[network]\nseed = ${seed}`);
     this.run = simulator.Run.start(text);
   }
 

@@ -132,13 +132,14 @@ const TASKS = {
   },
   "double-spend"(learner) {
     const [paid, undone] = [0, 1].map((button) => learner.press(button) && learner.sees("li")[0]);
-    return paid === "shop01 waiting" && undone === "shop0";
+    learner.press(2);
+    return paid === "shop01 waiting" && undone === "shop0" && shows(/shop0miner.*friend10$/)(learner);
   },
   eclipse(learner) {
     learner.press(0, 1, 2);
-    const wasPaid = shows(/victimattackertea1 confirmation/)(learner);
+    const wasPaid = shows(/victimattackerbait1 confirmation/)(learner);
     learner.press(3, 4, 4, 5);
-    return wasPaid && shows(/teagonepayment2 confirmations/)(learner);
+    return wasPaid && shows(/baitgonerival2 confirmations/)(learner);
   },
   selfish(learner) {
     learner.press(0);

@@ -17,6 +17,9 @@ const COLUMNS = 7;
 const COLUMNS_BESIDE_QUESTION = 5;
 /** A picture with no more columns is drawn larger. */
 const SHORT_COLUMNS = 3;
+/** Below this width, the chain grows downwards, and its older blocks would push the tips out of sight. */
+const PHONE_WIDTH = 560;
+const COLUMNS_ON_PHONE = 2;
 const MAX_FOLLOWERS = 5;
 const NAMED_OF_MANY = 2;
 
@@ -89,9 +92,10 @@ export function branchesLessonPanel(view) {
     ...lanes.flatMap(({ tip, base }) => [tip, base ?? tip]),
     ...payments.flatMap(({ blocks }) => blocks).filter((block) => laneOf(block) >= 0),
   ];
+  const limit = view.caption?.question ? COLUMNS_BESIDE_QUESTION : COLUMNS;
   const columns = columnsOf(
     landmarks.map(({ height }) => height),
-    view.caption?.question ? COLUMNS_BESIDE_QUESTION : COLUMNS,
+    globalThis.innerWidth < PHONE_WIDTH ? COLUMNS_ON_PHONE : limit,
   );
   /** @param {{height: number}} block */
   const columnOf = (block) => columns.findIndex(({ height }) => height === block.height);

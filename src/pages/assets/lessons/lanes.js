@@ -46,12 +46,12 @@ function abandonedLane(view) {
     const tip = reorg && t >= since && t <= view.t && snapshot.blocks.get(reorg.old_tip);
     if (!tip || snapshot.stateOf(tip) !== "stale") return [];
     const matters =
-      reorg.connected + reorg.disconnected > CHANCE_REORG ||
-      tip.height + RECENT_BLOCKS > (snapshot.tip?.height ?? 0) ||
-      tip.miner === caption?.task?.learner;
-    return matters ? { tip, nodes: [], rank: Math.min(reorg.node, ...nodes) } : [];
+      reorg.connected + reorg.disconnected > CHANCE_REORG || tip.miner === caption?.task?.learner;
+    const isRecent = tip.height + RECENT_BLOCKS > (snapshot.tip?.height ?? 0);
+    const rank = Math.min(reorg.node, ...nodes);
+    return matters || isRecent ? { tip, nodes: [], rank, matters } : [];
   });
-  return lanes.slice(-1);
+  return lanes.sort((a, b) => Number(a.matters) - Number(b.matters)).slice(-1);
 }
 
 /**

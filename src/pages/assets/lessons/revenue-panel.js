@@ -89,6 +89,8 @@ export function revenueLessonPanel(view) {
     ({ node, isStudent, share }) =>
       !isStudent && (share > 0 || mined.some(({ miner }) => miner === node)),
   );
+  const learner = view.caption?.task?.learner;
+  others.sort((a, b) => Number(b.node === learner) - Number(a.node === learner));
   return [
     h("h3", null, tr("Revenue beside hash rate")),
     h(

@@ -5,6 +5,7 @@ import { tr, trCount, trParts } from "../common/language.js";
 import { icon } from "../common/widgets.js";
 import { clock } from "../common/words.js";
 import { nameOf } from "./names.js";
+import { previousStepEnd } from "./steps.js";
 
 /**
  * @typedef {import("../model/view.js").View} View
@@ -107,6 +108,13 @@ function taskButtons(view, { task, show }) {
         tr("Press D for the dashboard, which has the controls for this task."),
       )
     );
+  const since = previousStepEnd(view) ?? 0;
+  const made = [...view.model.transactions.values()].filter(({ t }) => t >= since);
+  /** Whether another button has yet to make this payment. @param {string} [label] */
+  const isMissing = (label) =>
+    !!label &&
+    task.buttons.some(({ action }) => action.label === label && !action.double_spend) &&
+    !made.some(({ payment }) => payment?.label === label);
   const buttons = task.buttons.map(({ text, action }) => {
     /** @param {MouseEvent} event */
     const onclick = async ({ detail }) => {
@@ -116,7 +124,8 @@ function taskButtons(view, { task, show }) {
       if (txid && action.action === "pay" && show === "signature")
         await view.act({ action: "inspect", payment: txid });
     };
-    return h("button.button", { disabled: !view.canControl, onclick }, tr(text));
+    const disabled = !view.canControl || isMissing(action.double_spend);
+    return h("button.button", { disabled, onclick }, tr(text));
   });
   const name = task.learner && h("bdi", null, nameOf(view, task.learner));
   return h(

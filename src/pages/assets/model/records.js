@@ -25,7 +25,8 @@
  * @typedef {{name: string | null, to: number | null, amount: string | null,
  *   control: "mine" | "pay" | "confirm" | "take_back" | "leave" | "return" | null}} Goal
  * @typedef {{hint: string | null, learner: number | null, goals: number, attacks: boolean,
- *   coins: string | null, plan: Goal[], buttons: {text: string, action: {action: string}}[]}} Task
+ *   coins: string | null, plan: Goal[], buttons: {text: string,
+ *   action: {action: string, label?: string, double_spend?: string}}[]}} Task
  * @typedef {{text: string, choices: string[]}} Question
  * @typedef {Question & {step: number, answer: number | null}} Resolution
  * @typedef {{txid: string, from: number, to: number, amount: string}} BlockPayment

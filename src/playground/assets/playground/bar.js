@@ -71,7 +71,7 @@ export function bar(lab, view, edit) {
   ];
   return [
     h("a.name", { href: "#", translate: "no" }, "Quarry"),
-    menu ? h("span", null, title && tr(title)) : about,
+    menu ? h("span.title", null, title && tr(title)) : about,
     h(
       "span.state",
       { role: "status" },

@@ -63,7 +63,10 @@ async function start() {
     byId("lesson"),
     { attributeFilter: ["data-step"], attributeOldValue: true },
   );
-  addEventListener("hashchange", () => lab.followAddress());
+  addEventListener("hashchange", () => {
+    editor.dialog.close();
+    lab.followAddress();
+  });
   await Promise.all([lab.followAddress(), import("../main.js")]);
 }
 
