@@ -59,7 +59,7 @@ TEXT_KEYS = {
     "name",
 }
 # The product, the first node of a class, a URL, a hash or an address, and a key of the keyboard.
-NOT_ENGLISH = r"Quarry|Granite|http\S+|\S+/join|\b[0-9a-f]{6,}\b|\b1\w{9}…|\b[A-Z]\b"
+NOT_ENGLISH = r"Quarry|Granite|http\S+|\S*/join|\b[0-9a-f]{6,}\b|\b1\w{9}…|\b[A-Z]\b"
 
 # The start of each word that a screen may show only once a caption has used it.
 TERMS = r"""node hash block chain nonce min(?:e|ing) miner reward branch wallet output fee key address

@@ -167,9 +167,13 @@ impl ChainSpec {
             self.target_spacing,
             self.target_spacing.saturating_mul(MAX_SPACINGS),
         );
-        (half_life > limit).then(|| format!("with a half_life of {half_life} s, rounding errors of the target add up, so the mean \
-                 block interval can miss {spacing} s by more than 1 %; a chain with a half_life of \
-                 at most {limit} s keeps it"))
+        (half_life > limit).then(|| {
+            format!(
+                "with a half_life of {half_life} s, rounding errors of the target add up, \
+                 so the mean block interval can miss {spacing} s by more than 1 %; a chain \
+                 with a half_life of at most {limit} s keeps it"
+            )
+        })
     }
 
     /// The chain ID: the SHA-256 of a canonical serialization of all fields.

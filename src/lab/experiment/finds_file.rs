@@ -179,8 +179,13 @@ impl FindsFile {
             .filter(|finds| finds.len() > 1);
         let mut repeated =
             simultaneous.filter(|finds| !finds.iter().map(|(_, miner)| nodes[*miner]).all_unique());
-        warnings.extend(repeated.next().map(|finds| format!("several rows have the same time and miner, first at {} s, and each became a block; \
-                 remove the rows that are duplicates", finds[0].0.as_secs_f64())));
+        warnings.extend(repeated.next().map(|finds| {
+            format!(
+                "several rows have the same time and miner, first at {} s, and each became \
+                 a block; remove the rows that are duplicates",
+                finds[0].0.as_secs_f64()
+            )
+        }));
         let (first, last) = (self.finds[0].0, self.finds[self.finds.len() - 1].0);
         let interval = ((last - first) / self.count())
             .max(scenario.config.block_time.unwrap_or(Duration::from_secs(1)));

@@ -15,7 +15,7 @@ let lastNumber = 0;
 
 export class Run {
   number = ++lastNumber;
-  /** That of its `lab` record, which tells whether the page shows this run yet. */
+  /** That of its `lab` record, which says whether the page shows this run yet. */
   startedAt = NaN;
   hasCaptions = false;
   isStopped = false;

@@ -145,8 +145,11 @@ pub(super) fn validate(
     let inputs = &mut reader.inputs;
     let honest = || names.linked().filter(|node| !names.is_attacker(*node));
     if !config.model.linked_attackers.is_empty() && desired.components(honest()).len() > 1 {
-        inputs.warnings.push("all paths between some honest nodes lead through an attacker, which keeps their blocks \
-             from each other; the results include that advantage".to_owned());
+        inputs.warnings.push(
+            "all paths between some honest nodes lead through an attacker, which keeps \
+             their blocks from each other; the results include that advantage"
+                .to_owned(),
+        );
     }
     inputs.warnings.extend(inputs.numbers.warning(
         root,
@@ -209,8 +212,10 @@ fn link_warnings(
             0 => "the links that the scenario adds".to_owned(),
             _ => format::count(blanks, "link"),
         };
-        warnings.push(format!("the file of links has no latency for {which}, so that is 0; set `latency` in [network] \
-             for them"));
+        warnings.push(format!(
+            "the file of links has no latency for {which}, so that is 0; set `latency` \
+             in [network] for them"
+        ));
     }
     warnings
 }

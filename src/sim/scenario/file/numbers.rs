@@ -59,9 +59,18 @@ impl Numbers {
         }
         references.iter().find_map(|reference| {
             let number = reference.split('-').next()?.trim().parse().ok()?;
-            let [position, label] = [Self::default().node(number, names)?, self.node(number, names)?].map(|node| &names[node - 1]);
-            (position != label).then(|| format!("the number {number} means {position} in the scenario, where it is a position from 1, \
-                 but {label} in the graph's files; write the name of the node instead"))
+            let [position, label] = [
+                Self::default().node(number, names)?,
+                self.node(number, names)?,
+            ]
+            .map(|node| &names[node - 1]);
+            (position != label).then(|| {
+                format!(
+                    "the number {number} means {position} in the scenario, where it is a \
+                     position from 1, but {label} in the graph's files; write the name of the \
+                     node instead"
+                )
+            })
         })
     }
 }

@@ -19,7 +19,8 @@ pub(super) const ENDS: [[&[&str]; 2]; 3] = [
 ];
 /// Maximum number of columns, including NetworkX's attributes.
 const MAX_COLUMNS: usize = 64;
-const LAYOUT: &str = "expected one link per line, such as `alice bob`, or a CSV header with the columns source and target";
+const LAYOUT: &str = "expected one link per line, such as `alice bob`, or a CSV header with the \
+    columns source and target";
 
 /// Splits a line outside quotation marks and brackets. A space stands for any run of white space.
 fn cells(line: &str, delimiter: char) -> Vec<&str> {
@@ -180,7 +181,11 @@ impl EdgeList {
                     row.first().is_some_and(|cell| cell.parse() == Ok(index))
                 })
             {
-                warnings.push("has the row numbers in its first column, which was read as nodes; add a header".to_owned());
+                warnings.push(
+                    "has the row numbers in its first column, which was read as nodes; add a \
+                     header"
+                        .to_owned(),
+                );
             } else if first[..2] == ["0", "1"] && !later.clone().any(|row| row.contains(&"0")) {
                 warnings.push(
                     "starts with 0,1, which was read as a link; a header must be source,target"

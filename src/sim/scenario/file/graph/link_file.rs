@@ -85,9 +85,17 @@ impl<'a> LinkFile<'a> {
             if let Some(node) =
                 (1..=described.len()).find(|node| !known.contains(node) && !is_outside(*node))
             {
-                return Err(self.origin.error(label.line, format!("unknown node {}, and the file lacks the scenario's node {}; give each \
-                         [[node]] table the name of a node of the file, such as {}, and set `nodes` \
-                         in [network] to the number of all nodes", label.shown(), described[node - 1], label.name)));
+                return Err(self.origin.error(
+                    label.line,
+                    format!(
+                        "unknown node {}, and the file lacks the scenario's node {}; give each \
+                         [[node]] table the name of a node of the file, such as {}, and set \
+                         `nodes` in [network] to the number of all nodes",
+                        label.shown(),
+                        described[node - 1],
+                        label.name
+                    ),
+                ));
             }
             return Err(self.origin.error(
                 label.line,
@@ -189,9 +197,9 @@ Some(format!("the file of links has {} and {}, which were read as one node; rena
                 return Err(origin.error(
                     other.line,
                     format!(
-                        "line {} gives this link other values, but two nodes have one link, which is \
-                         the same in both directions; merge parallel links into one row, for \
-                         example with their lowest latency",
+                        "line {} gives this link other values, but two nodes have one link, \
+                         which is the same in both directions; merge parallel links into one \
+                         row, for example with their lowest latency",
                         first.line
                     ),
                 ));
