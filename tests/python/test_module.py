@@ -48,10 +48,12 @@ def test_dict_and_file_give_the_same_blocks(tmp_path, monkeypatch):
     Path("links.csv").write_text("source,target\nNA,b\n")
     Path("stale-rate").write_text("network = { links = 'links.csv', latency = '0.25s' }\nend.blocks = 200")
     network = {"links": "links.csv", "latency": timedelta(milliseconds=250), "jitter": None}
-    experiment = simulate(SHORT | {"title": 'a "b" \\ 😀', "network": network})
+    with pytest.warns(QuarryWarning, match="read as the name of a node"):
+        from_file = simulate(Path("stale-rate"))
+        experiment = simulate(SHORT | {"title": 'a "b" \\ 😀', "network": network})
     assert experiment.summary["title"] == 'a "b" \\ 😀'
     assert set(experiment.blocks.miner) == {"NA", "b"}
-    assert experiment.blocks.equals(simulate(Path("stale-rate")).blocks)
+    assert experiment.blocks.equals(from_file.blocks)
 
 
 def test_graph_keeps_its_attributes_and_its_sweep_continues(tmp_path, capsys):
