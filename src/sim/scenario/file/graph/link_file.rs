@@ -33,7 +33,7 @@ impl<'a> LinkFile<'a> {
 
     /// Returns the names of the nodes after the `described` ones, for a scenario without a file of nodes.
     /// `count` is the number of all nodes, if the scenario states it. With `is_default`, the file can have
-    /// another. `is_outside` tells the attackers that have no links.
+    /// another. `is_outside` is true of an attacker that has no links.
     pub(crate) fn other_names(
         &mut self,
         described: &NodeNames,
