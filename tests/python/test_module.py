@@ -50,6 +50,7 @@ def test_dict_and_file_give_the_same_blocks(tmp_path, monkeypatch):
     network = {"links": "links.csv", "latency": timedelta(milliseconds=250), "jitter": None}
     with pytest.warns(QuarryWarning, match="read as the name of a node"):
         from_file = simulate(Path("stale-rate"))
+    with pytest.warns(QuarryWarning, match="read as the name of a node"):
         experiment = simulate(SHORT | {"title": 'a "b" \\ 😀', "network": network})
     assert experiment.summary["title"] == 'a "b" \\ 😀'
     assert set(experiment.blocks.miner) == {"NA", "b"}
