@@ -252,7 +252,7 @@ impl Chain {
         self.choose_tips(block_store);
     }
 
-    /// Finds the best header and the active chain anew.
+    /// Finds the best header and the active chain again.
     pub fn choose_tips(&mut self, block_store: &BlockStore) {
         let [best, tip] = [&self.headers, &self.linked].map(|blocks| {
             let valid = blocks.difference(&self.invalid);
