@@ -28,7 +28,9 @@ const CACHED_BLOCK_BYTES: usize = if cfg!(test) { 4 << 10 } else { 8 << 20 };
 /// Size (write batch plus UTXO diff) at which an update is committed and a new one begins: about
 /// thirty full blocks, or thousands of small ones. Peak memory is about four times this. Small in
 /// tests, to cover multi-batch changes.
-const MAX_UPDATE_BYTES: usize = if cfg!(test) { 16 << 10 } else { 64 << 20 };
+fn max_update_bytes() -> usize {
+    crate::limit(64 << 20, if cfg!(test) { 16 << 10 } else { 2 << 20 })
+}
 /// Approximate memory used per coin in a UTXO diff.
 const COIN_BYTES: usize = 150;
 
@@ -222,7 +224,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
     /// Whether the update must be committed before more blocks are added.
     pub fn is_full(&self) -> bool {
         let coins = self.diff.created().size_hint().0 + self.diff.spent().size_hint().0;
-        self.batch.size() + coins * COIN_BYTES >= MAX_UPDATE_BYTES
+        self.batch.size() + coins * COIN_BYTES >= max_update_bytes()
     }
 
     /// Disconnects the current tip.

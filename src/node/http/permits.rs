@@ -73,7 +73,9 @@ impl Permit {
         self,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Result<T, JoinError> {
-        spawn_blocking(move || work(&self)).await
+        // Without the box, tokio's task code is compiled again for each route.
+        let work: Box<dyn FnOnce() -> T + Send> = Box::new(move || work(&self));
+        spawn_blocking(work).await
     }
 
     /// Releases all permits in excess of `needed`.

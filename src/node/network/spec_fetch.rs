@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use futures::{Stream, StreamExt, stream};
 use libp2p::core::transport::timeout::TransportTimeout;
 use libp2p::identity::Keypair;
@@ -58,7 +59,17 @@ struct Client {
 }
 
 /// Returns a valid chain spec that has the invitation's chain ID.
-pub async fn fetch_spec(
+///
+/// The crate that polls an `async fn` compiles its body. With boxed futures, the command line does
+/// not compile libp2p's swarm a second time.
+pub fn fetch_spec<'a>(
+    invitation: &'a Invitation,
+    network_key_file: Option<&'a Path>,
+) -> LocalBoxFuture<'a, Result<ChainSpec, FetchError>> {
+    Box::pin(from_inviter(invitation, network_key_file))
+}
+
+async fn from_inviter(
     invitation: &Invitation,
     network_key_file: Option<&Path>,
 ) -> Result<ChainSpec, FetchError> {
@@ -89,10 +100,14 @@ pub async fn fetch_spec(
 }
 
 /// Returns the chain spec from any node of the LAN that has it. The chain ID authenticates it.
-pub async fn fetch_spec_on_lan(
-    chain: &ChainId,
-    network_key_file: Option<&Path>,
-) -> Option<ChainSpec> {
+pub fn fetch_spec_on_lan<'a>(
+    chain: &'a ChainId,
+    network_key_file: Option<&'a Path>,
+) -> LocalBoxFuture<'a, Option<ChainSpec>> {
+    Box::pin(from_lan(chain, network_key_file))
+}
+
+async fn from_lan(chain: &ChainId, network_key_file: Option<&Path>) -> Option<ChainSpec> {
     let network_key = network_key_file.map(NetworkKey::load).transpose().ok()?;
     let by_ipv4 = mdns::tokio::Behaviour::new(mdns::Config::default(), PeerId::random()).ok()?;
     let specs = stream::select(

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::error::Error;
 use std::future::Future;
 
+use futures::future::BoxFuture;
 use tokio::task::{Id, JoinError, JoinSet, spawn_blocking};
 
 /// The error of a task. It keeps its type, so that callers can classify it.
@@ -41,8 +42,7 @@ impl Tasks {
         let task = async move { task.await.map_err(Into::into) };
         #[cfg(test)]
         let task = with_panic_injection(name, self.panic_target.subscribe(), task);
-        let id = self.set.spawn(task).id();
-        self.names.insert(id, name);
+        self.supervise(name, Box::pin(task));
     }
 
     /// Supervises an OS thread. `ended` completes when the thread is exiting, and returns the
@@ -57,6 +57,11 @@ impl Tasks {
             let joined = spawn_blocking(move || join().map_err(Into::into)).await;
             joined.unwrap_or_else(|error| Err(describe(error).into()))
         };
+        self.supervise(name, Box::pin(task));
+    }
+
+    /// Without the box, tokio's task code is compiled again for each task.
+    fn supervise(&mut self, name: &'static str, task: BoxFuture<'static, Result<(), TaskError>>) {
         let id = self.set.spawn(task).id();
         self.names.insert(id, name);
     }

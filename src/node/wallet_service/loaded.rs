@@ -502,20 +502,33 @@ impl State {
         context: &WalletContext,
         work: impl FnOnce(&mut OpenWallet<'_>) -> T,
     ) -> Result<T, Error> {
-        let result = self.sync_and_run(path, context, work);
-        if let (Err(Error::IndexUnreadable(_)), Some(wallet)) = (&result, &self.wallet) {
-            self.sync_state = None;
-            Index::new(context, wallet).delete()?;
+        let result = self.open_synced(path, context).and_then(|mut open| {
+            let result = work(&mut open);
+            if !open.has_sent {
+                open.index.check()?;
+            }
+            Ok(result)
+        });
+        if let Err(Error::IndexUnreadable(_)) = &result {
+            self.delete_index(context)?;
         }
         result
     }
 
-    fn sync_and_run<T>(
+    fn delete_index(&mut self, context: &WalletContext) -> Result<(), Error> {
+        if let Some(wallet) = &self.wallet {
+            self.sync_state = None;
+            Index::new(context, wallet).delete()?;
+        }
+        Ok(())
+    }
+
+    /// This is separate from [`Self::with`], which is compiled once for each wallet RPC.
+    fn open_synced(
         &mut self,
         path: &Path,
         context: &WalletContext,
-        work: impl FnOnce(&mut OpenWallet<'_>) -> T,
-    ) -> Result<T, Error> {
+    ) -> Result<OpenWallet<'_>, Error> {
         self.check_loaded()?;
         self.lock_if_due();
         let State {
@@ -537,7 +550,7 @@ impl State {
         } else {
             locks_at.as_ref().map_or(0, |deadline| deadline.until)
         };
-        let mut open = OpenWallet {
+        Ok(OpenWallet {
             index: &mut sync_state.index,
             has_sent: false,
             wallet,
@@ -546,12 +559,7 @@ impl State {
             unlocked_until,
             coin_type: context.spec().coin_type,
             chain: context.spec().chain_id(),
-        };
-        let result = work(&mut open);
-        if !open.has_sent {
-            open.index.check()?;
-        }
-        Ok(result)
+        })
     }
 
     fn open(&mut self, path: &Path) -> Result<&mut Wallet, Error> {
