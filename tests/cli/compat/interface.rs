@@ -108,6 +108,7 @@ fn add_offline_json(datadir: &DataDir, facts: &mut Facts) -> String {
         "doctor",
         "reindex",
         "chain show",
+        "wallet history",
     ] {
         add(line);
     }
@@ -146,6 +147,7 @@ fn add_running_node(datadir: &DataDir, address: &str, facts: &mut Facts) {
         "/ready",
         "/metrics",
         "/forks",
+        "/peers",
         "/api/blocks",
         "/api/blocks/tip/height",
         "/api/blocks/tip/hash",
