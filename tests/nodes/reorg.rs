@@ -25,10 +25,8 @@ const MATURITY: u64 = 100;
 const EXTERNAL_ADDRESS: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
 /// Allowed increase of the node's peak memory during a reorg, in KiB.
 const MAX_GROWTH_KIB: u64 = 48 << 10;
-/// Depth of the full-block reorg, and its allowed increase of peak memory, which does not depend on
-/// the depth. Applying the reorg as a single write batch would take twice as much.
-const FULL_BLOCKS: u32 = 60;
-const MAX_GROWTH_KIB_FULL: u64 = 768 << 10;
+/// Depth of the reorgs of large blocks.
+const LARGE_BLOCKS: u32 = 60;
 /// Outputs per full block: the maximum that the sigop limit allows.
 const FULL_OUTPUTS: usize = 20_000;
 
@@ -209,8 +207,8 @@ fn mempool_and_wallet_follow_deep_reorgs() {
     }
 }
 
-/// Builds a chain on the genesis block whose blocks each create the maximum number of outputs.
-fn full_blocks(count: u32, salt: u8) -> Vec<Block> {
+/// Builds a chain on the genesis block whose blocks each create `outputs` coins.
+fn large_blocks(count: u32, outputs: usize, salt: u8) -> Vec<Block> {
     let spec = ChainSpec::regtest();
     let mut parent = spec.genesis_block().hash();
     let blocks = (1..=count).map(|height| {
@@ -225,7 +223,7 @@ fn full_blocks(count: u32, salt: u8) -> Vec<Block> {
             }
         };
         let mut coinbase = block::coinbase(height, &[1, salt], coin(0));
-        coinbase.outputs = (0..FULL_OUTPUTS).map(coin).collect();
+        coinbase.outputs = (0..outputs).map(coin).collect();
         let block = block::mine(&spec, parent, spec.genesis.time + height, vec![coinbase]);
         parent = block.hash();
         block
@@ -233,15 +231,28 @@ fn full_blocks(count: u32, salt: u8) -> Vec<Block> {
     blocks.collect()
 }
 
+/// Covers scenario B21.
+#[test]
+fn reorg_of_large_blocks_uses_bounded_memory() {
+    let node = Node::on_loopback("regtest", &["--no-mine"]);
+    assert_reorg_within(node, FULL_OUTPUTS / 10, 76 << 10);
+}
+
+#[test]
+#[ignore = "`make test-long` runs it"]
+fn reorg_of_full_blocks_uses_bounded_memory_long_variant() {
+    let node = Node::on_loopback("regtest", &["--no-mine"]).with_shipped_limits();
+    assert_reorg_within(node, FULL_OUTPUTS, 768 << 10);
+}
+
+/// Checks the increase of peak memory, which follows the node's limit for a write batch and not the
+/// depth. A single batch would take about twice `max_growth_kib`.
+///
 /// ```text
 /// 0 ── a1 … a60
 ///  └── b1 … b60 ── b61
 /// ```
-///
-/// Covers scenario B21.
-#[test]
-fn reorg_of_full_blocks_uses_bounded_memory() {
-    let mut node = Node::on_loopback("regtest", &["--no-mine"]);
+fn assert_reorg_within(mut node: Node, outputs: usize, max_growth_kib: u64) {
     node.up(&[]);
     let dir = tempfile::tempdir().expect("a directory can be created");
     let import = |blocks: &[Block]| {
@@ -253,8 +264,8 @@ fn reorg_of_full_blocks_uses_bounded_memory() {
         }
         node.ok(&["import-blocks", path.to_str().expect("text")]);
     };
-    let a = full_blocks(FULL_BLOCKS, 1);
-    let b = full_blocks(FULL_BLOCKS + 1, 2);
+    let a = large_blocks(LARGE_BLOCKS, outputs, 1);
+    let b = large_blocks(LARGE_BLOCKS + 1, outputs, 2);
     let (last, rest) = b.split_last().expect("it has blocks");
     import(&a);
     import(rest);
@@ -263,8 +274,8 @@ fn reorg_of_full_blocks_uses_bounded_memory() {
     import(std::slice::from_ref(last));
     assert_eq!(node.tip(), last.hash().to_string());
     let more = node.resident().1.saturating_sub(before);
-    eprintln!("{FULL_BLOCKS} full blocks: peak memory rose by {more} KiB from {before} KiB");
-    assert!(more < MAX_GROWTH_KIB_FULL, "{more} KiB");
+    eprintln!("peak memory rose by {more} KiB from {before} KiB");
+    assert!(more < max_growth_kib, "{more} KiB");
     node.stop();
     node.assert_consistent();
 }

@@ -21,6 +21,7 @@ pub struct Node {
     chain: String,
     dir: TempDir,
     flags: Vec<String>,
+    has_small_limits: bool,
     process: Option<Process>,
 }
 
@@ -42,14 +43,21 @@ impl Node {
             chain: chain.to_owned(),
             dir: TempDir::new().expect("a data directory can be created"),
             flags: flags.iter().map(|&word| word.to_owned()).collect(),
+            has_small_limits: true,
             process: None,
         }
+    }
+
+    /// Gives the node the limits that users have, in place of the small ones.
+    pub fn with_shipped_limits(mut self) -> Self {
+        self.has_small_limits = false;
+        self
     }
 
     fn command(&self) -> Command {
         let prefix = Vec::from_iter(self.prefix.iter().map(String::as_str));
         let mut command = harness::quarry_under(&prefix);
-        command.envs([harness::SMALL_LIMITS]);
+        command.envs(self.has_small_limits.then_some(harness::SMALL_LIMITS));
         command.arg("--datadir").arg(self.dir.path());
         if !self.chain.is_empty() {
             command.args(["--chain", &self.chain]);

@@ -455,12 +455,21 @@ fn active_chain_is_best_header_chain_on_equal_work() {
     }
 }
 
-/// B23: 1 MB blocks of many inputs or of chained transactions connect. The timings are only printed
-/// (`make test ARGS="--no-capture full_blocks_of_inputs"`); `consensus` tests that the cost is linear.
-///
 /// Covers scenario B23.
 #[test]
-fn full_blocks_of_inputs_or_chained_transactions_connect() {
+fn large_blocks_of_inputs_or_chained_transactions_connect() {
+    connect_large_blocks(665, 515);
+}
+
+/// Each block has 1 MB.
+#[test]
+#[ignore = "`make test-long` runs it"]
+fn full_blocks_of_inputs_or_chained_transactions_connect_long_variant() {
+    connect_large_blocks(6_650, 5_150);
+}
+
+/// The timings are only printed; `consensus` tests that the cost is linear.
+fn connect_large_blocks(inputs: u32, chained: u32) {
     let spec = ChainSpec {
         name: "unit".into(),
         coinbase_maturity: 1,
@@ -478,26 +487,26 @@ fn full_blocks_of_inputs_or_chained_transactions_connect() {
         let coinbase = &mut block.transactions[0];
         let mut output = coinbase.outputs[0].clone();
         output.value = UncheckedAmount(COIN / 1_000);
-        coinbase.outputs = vec![output; 13_300];
+        coinbase.outputs = vec![output; 2 * inputs as usize];
     });
     chain.submit(&funds).unwrap();
     let txid = funds.transactions[0].txid();
     let coins = |range: std::ops::Range<u32>| -> Vec<OutPoint> {
         range.map(|vout| OutPoint { txid, vout }).collect()
     };
-    let one = pay(1, &coins(0..6_650), &[(2, COIN)]);
+    let one = pay(1, &coins(0..inputs), &[(2, COIN / 10)]);
     let block = chain.block_on(tip(&chain), vec![one], 0);
-    timed("one transaction with 6,650 inputs", &chain, &block);
+    timed("one transaction with all inputs", &chain, &block);
 
-    let many: Vec<Transaction> = coins(6_650..13_300)
+    let many: Vec<Transaction> = coins(inputs..2 * inputs)
         .chunks(100)
         .map(|coins| pay(1, coins, &[(2, COIN / 100)]))
         .collect();
     let block = chain.block_on(tip(&chain), many, 0);
-    timed("67 transactions with 100 inputs", &chain, &block);
+    timed("transactions with 100 inputs", &chain, &block);
 
     let mut coin = coinbase_coin(&chain.extend(1)[0]);
-    let family: Vec<Transaction> = (0..5_150)
+    let family: Vec<Transaction> = (0..chained)
         .map(|_| {
             let tx = pay(1, &[coin], &[(1, COIN)]);
             coin = OutPoint {
@@ -508,6 +517,6 @@ fn full_blocks_of_inputs_or_chained_transactions_connect() {
         })
         .collect();
     let block = chain.block_on(tip(&chain), family, 0);
-    timed("5,150 chained transactions", &chain, &block);
+    timed("chained transactions", &chain, &block);
     assert_consistent(&chain);
 }
