@@ -17,32 +17,39 @@ export CMAKE_TOOLCHAIN_FILE := $(CURDIR)/tests/oracle/kernel.cmake
 CARGO := deploy/rocksdb --run cargo
 CLIENTS := --manifest-path tests/clients/Cargo.toml
 ORACLE := --manifest-path tests/oracle/Cargo.toml
-# Every test task has the same configuration and the shipped features, so that all share one build of the library.
-TEST_BUILD := --release --locked --config tests/checks.toml
-# The same for the package quarry-$(1) alone.
-only = $(TEST_BUILD) -p quarry-$(1)
-NEXTEST := $(CARGO) nextest run $(TEST_BUILD)
-BUILD_BINARY := $(CARGO) build $(TEST_BUILD) --bin quarry
-TEST_CLIENTS = cargo nextest run --release --locked $(CLIENTS) --success-output immediate
+# Every test task has the shipped profile and features, so that all share one build with `make install`.
+TEST_BUILD := --release --locked
+# The small limits are for the nodes that run inside a test program (docs/dev/testing.md).
+TEST_ENV := RUSTC_WRAPPER="$(CURDIR)/tests/rustc-wrapper" QUARRY_TEST_LIMITS=small
+TEST_CARGO := env $(TEST_ENV) $(CARGO)
+NEXTEST := $(TEST_CARGO) nextest run $(TEST_BUILD)
+WITH_SUMMARY := python3 -B tests/summary.py
+BUILD_BINARY := $(TEST_CARGO) build $(TEST_BUILD) --bin quarry
+TEST_CLIENTS = QUARRY_TEST_PYTHON="$(TOOLS)/clients/bin/python" cargo nextest run --release --locked $(CLIENTS) --success-output immediate
 # tests/browser, in the environment that `deploy/setup browser` makes. It leaves no files in the checkout.
 BROWSER_PYTHON := QUARRY="$(CARGO_TARGET_DIR)/release/quarry" "$(TOOLS)/browser/bin/python" -B
 # The words of ARGS that can be part of the name of a test or of its file.
 NAMES = $(shell printf '%s\n' $(ARGS) | grep -x '[A-Za-z0-9_:][A-Za-z0-9_:.-]*')
-# pytest exits with 5 if they select no test, which only `make test` allows.
-PYTEST_SELECTION = $(if $(ARGS),-k '$(subst $() , or ,$(or $(NAMES),not_selected))' $(if $(filter test,$@),|| [ $$? = 5 ]))
+PYTEST_SELECTION = $(if $(ARGS),-k '$(subst $() , or ,$(or $(NAMES),not_selected))')
 TEST_BROWSER = $(BROWSER_PYTHON) -m pytest tests/browser $(PYTEST_SELECTION)
 TEST_PEER = QUARRY="$(CARGO_TARGET_DIR)/release/quarry" "$(TOOLS)/peer/bin/python" -B -m pytest tests/peer $(PYTEST_SELECTION)
 TEST_PYTHON = "$(TOOLS)/python/bin/python" -B -m pytest tests/python
 TEST_PAGES = node --import ./tests/pages/loader.mjs --test --test-reporter=spec \
   $(if $(ARGS),--test-name-pattern='$(subst $() ,|,$(or $(NAMES),not_selected))') tests/pages/*.test.mjs
 
+include benches/tasks.mk
+
 .DEFAULT_GOAL := help
-.PHONY: $(shell awk -F: '/^[a-z-]+:/ { print $$1 }' $(firstword $(MAKEFILE_LIST)))
+.PHONY: $(shell awk -F: '/^[a-z-]+:/ { print $$1 }' $(MAKEFILE_LIST))
 
 list_tasks = awk -F ':.* $(1) ' '/^[a-z-]+:.* $(1) / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 help:
 	@$(call list_tasks,##)
+
+run: ## Build Quarry and start a mining node; ARGS="--no-mine" passes arguments to `quarry up`
+	@deploy/setup
+	$(CARGO) run --release --locked -- up $(ARGS)
 
 install: ## Build Quarry and install it in ~/.cargo/bin
 	@deploy/setup
@@ -54,23 +61,17 @@ dist: ## Build a wheel, a tarball and a Debian package, with checksums, in targe
 	binary=$$(deploy/portable) && dist="$(CARGO_TARGET_DIR)/dist" && \
 	  rm -f "$$dist"/quarry-*.tar.gz "$$dist"/quarry-node_*.deb "$$dist"/quarry_lab-*.whl && deploy/dist "$$binary" "$$dist"
 
-run: ## Build Quarry and start a mining node; ARGS="--no-mine" passes arguments to `quarry up`
-	@deploy/setup
-	$(CARGO) run --release --locked -- up $(ARGS)
-
 check: lint test-pages test-unit ## Check the formatting, and run the linters and the unit tests
 
-test: ## Run the tests; ARGS="reorg" selects tests by name (tests/README.md)
-	@deploy/setup tests browser node peer
-	$(TEST_PAGES)
-	$(NEXTEST) --workspace --tests $(if $(ARGS),--no-tests warn) $(ARGS)
-	@grep -ho 'SKIPPED: [^<]*' target/nextest/default/junit.xml | sort -u
-	$(TEST_CLIENTS) $(if $(ARGS),--no-tests warn) $(ARGS)
-	$(TEST_PEER)
-	$(TEST_BROWSER)
+# These suites need more than the build does, so `make test` leaves them out.
+FURTHER_SUITES := pages clients peer browser python oracle
+
+test: ## Run the tests that need only the build's tools and Python 3; ARGS="reorg" selects tests by name (tests/README.md)
+	@deploy/setup runner
+	@$(WITH_SUMMARY) --left-out '$(FURTHER_SUITES)' $(NEXTEST) --workspace --tests $(if $(ARGS),--no-tests warn) $(ARGS)
 
 # These suites are the tasks test-NAME. Each other suite is a test program of quarry or of quarry-node.
-TASK_SUITES := unit pages browser peer python clients oracle fuzz sim
+TASK_SUITES := unit fuzz sim $(FURTHER_SUITES)
 PROGRAM_SUITES := $(patsubst tests/%.rs,%,$(subst /main.rs,.rs,$(wildcard tests/*.rs tests/*/main.rs)))
 SUITES := $(TASK_SUITES) $(PROGRAM_SUITES)
 # SUITE is a regular expression for whole names, such as cli or '(cli|lab)'.
@@ -79,18 +80,18 @@ SELECTED := $(if $(SUITE),$(shell printf '%s\n' $(SUITES) | grep -xE -e '$(SUITE
 suite: $(addprefix test-,$(filter $(TASK_SUITES),$(SELECTED))) ## Build and run one suite, such as SUITE=unit, pages or cli; ARGS selects tests in it, and CRATE=sim the unit tests of one crate
 	$(if $(SELECTED),,$(error unknown SUITE '$(SUITE)': expected one of $(SUITES)))
 ifneq ($(filter $(PROGRAM_SUITES),$(SELECTED)),)
-	@deploy/setup tests
-	$(NEXTEST) $(addprefix --test ,$(filter $(PROGRAM_SUITES),$(SELECTED))) $(ARGS)
+	@deploy/setup runner
+	$(WITH_SUMMARY) $(NEXTEST) $(addprefix --test ,$(filter $(PROGRAM_SUITES),$(SELECTED))) $(ARGS)
 else
 	@:
 endif
 
 test-unit:
-	@deploy/setup tests
-	$(if $(CRATE),$(if $(filter core sim pages playground,$(CRATE)),cargo,$(CARGO)) nextest run $(call only,$(CRATE)),$(NEXTEST)) --lib $(ARGS)
+	@deploy/setup runner
+	$(TEST_ENV) $(if $(filter core sim pages playground,$(CRATE)),cargo,$(CARGO)) nextest run $(TEST_BUILD) $(addprefix -p quarry-,$(CRATE)) --lib $(ARGS)
 
 test-sim:
-	@deploy/setup tests
+	@deploy/setup runner
 	$(NEXTEST) --lib -E 'test(network::sync::tests::)' $(ARGS)
 
 test-pages:
@@ -114,17 +115,17 @@ test-python:
 	QUARRY_BINARY="$(CARGO_TARGET_DIR)/release/quarry" $(TEST_PYTHON) $(PYTEST_SELECTION)
 
 test-clients:
-	@deploy/setup tests
+	@deploy/setup tests clients
 	$(BUILD_BINARY)
 	$(TEST_CLIENTS) $(if $(ARGS),--no-tests warn) $(ARGS)
 
 test-oracle:
 	@deploy/setup tests oracle
-	QUARRY_TEST_LIMITS=small $(CARGO) nextest run --release --locked $(ORACLE) $(ARGS)
+	$(NEXTEST) $(ORACLE) $(ARGS)
 
 test-fuzz:
-	@deploy/setup tests
-	$(CARGO) nextest run $(call only,fuzz) --tests $(ARGS)
+	@deploy/setup runner
+	$(NEXTEST) -p quarry-fuzz --tests $(ARGS)
 
 test-long: #- Run the long variants of the tests in `make test`
 	@deploy/setup tests browsers
@@ -153,9 +154,9 @@ check-macos: #- Type-check the program for macOS on Apple silicon
 	  --target-dir "$(CARGO_TARGET_DIR)/macos"
 
 test-all: ## Run `make test` and all other suites, the calibration, the check for macOS, and 5 s of fuzzing per target
+	@deploy/setup tests
 	$(MAKE) test
-	$(MAKE) test-oracle
-	$(MAKE) test-python
+	$(MAKE) --jobs 1 $(addprefix test-,$(FURTHER_SUITES))
 	$(MAKE) test-long
 	$(MAKE) test-site
 	$(MAKE) calibrate
@@ -169,31 +170,31 @@ test-containers: dist #- Test the image alone and under Compose, the Helm chart 
 	$(NEXTEST) --run-ignored all --no-capture --test containers $(ARGS)
 
 compat: ## Check the interface, stored data and Rust API of every release (docs/compatibility.md)
-	@deploy/setup tests
+	@deploy/setup runner
 	$(NEXTEST) --lib --test cli --test released_api compat::
 
 oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
 	@deploy/setup oracle
-	QUARRY_TEST_LIMITS=small $(CARGO) run --release --locked $(ORACLE) --bin oracle -- --blocks $(or $(BLOCKS),100000) \
+	$(TEST_CARGO) run $(TEST_BUILD) $(ORACLE) --bin oracle -- --blocks $(or $(BLOCKS),100000) \
 	  --transactions $(or $(TRANSACTIONS),0) --seed $(or $(SEED),1) --jobs $(or $(JOBS),$(shell nproc 2> /dev/null || getconf _NPROCESSORS_ONLN))
 
 sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (1)
 	@deploy/setup tests
 	QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
-	  $(CARGO) test $(TEST_BUILD) --lib -- --include-ignored --nocapture _converge _for_a_year
+	  $(TEST_CARGO) test $(TEST_BUILD) --lib -- --include-ignored --nocapture _converge _for_a_year
 
 calibrate: ## Check the symmetry, intervals and theories of results, in CASES (320) random scenarios from seed FIRST (1)
 	@deploy/setup tests
-	$(CARGO) test $(call only,lab) --lib calibration::examples
+	$(TEST_CARGO) test $(TEST_BUILD) -p quarry-lab --lib calibration::examples
 	QUARRY_CALIBRATE_CASES=$(or $(CASES),320) QUARRY_CALIBRATE_FIRST=$(or $(FIRST),1) \
-	  $(CARGO) test $(call only,lab) --lib -- --ignored --nocapture _calibrated
+	  $(TEST_CARGO) test $(TEST_BUILD) -p quarry-lab --lib -- --ignored --nocapture _calibrated
 
 chaos: chaos-network chaos-payments chaos-dashboard chaos-class chaos-jobs ## Run the random walks and the parallel CI jobs
 
 chaos-class: #- A random walk over the life of a class: STEPS (2000) from SEED (1)
 	@deploy/setup tests
 	QUARRY_CLASS_STEPS=$(or $(STEPS),2000) QUARRY_CLASS_SEED=$(or $(SEED),1) \
-	  $(CARGO) test $(TEST_BUILD) --test lab -- --nocapture class_walk::
+	  $(TEST_CARGO) test $(TEST_BUILD) --test lab -- --nocapture class_walk::
 
 chaos-dashboard: #- Random walks through the dashboard and the student's page: SEEDS (11) of STEPS (200) from seed FIRST (1), JOBS (3) at once
 	@deploy/setup browser
@@ -203,13 +204,13 @@ chaos-dashboard: #- Random walks through the dashboard and the student's page: S
 
 chaos-jobs: #- Run the manual's CI recipe as COUNT (200) jobs, JOBS (8) at once, each with restores and a polling client
 	@deploy/setup tests
-	QUARRY_CHAOS_COUNT=$(or $(COUNT),200) QUARRY_CHAOS_JOBS=$(or $(JOBS),8) $(CARGO) test $(TEST_BUILD) --test chaos -- --nocapture parallel_ci_jobs
+	QUARRY_CHAOS_COUNT=$(or $(COUNT),200) QUARRY_CHAOS_JOBS=$(or $(JOBS),8) $(TEST_CARGO) test $(TEST_BUILD) --test chaos -- --nocapture parallel_ci_jobs
 
 chaos-network: #- Random walks on node processes: SEEDS (20) of STEPS (250) from seed FIRST (1), JOBS (5) at once; LOG is the nodes' log filter
 	@deploy/setup tests
 	QUARRY_CHAOS_SEEDS=$(or $(SEEDS),20) QUARRY_CHAOS_STEPS=$(or $(STEPS),250) QUARRY_CHAOS_FIRST=$(or $(FIRST),1) \
 	  QUARRY_CHAOS_JOBS=$(or $(JOBS),5) QUARRY_CHAOS_LOG='$(LOG)' \
-	  $(CARGO) test $(TEST_BUILD) --test chaos -- --nocapture --test-threads 1 _walk_
+	  $(TEST_CARGO) test $(TEST_BUILD) --test chaos -- --nocapture --test-threads 1 _walk_
 
 chaos-payments: #- Pay through the command line on the release binary: SEEDS (20) random walks of PAYMENTS (500) from seed FIRST (1), JOBS (3) at once; then four miners
 	@deploy/setup tests
@@ -226,117 +227,24 @@ crash: ## Long crash, power-loss, full-disk and corruption tests; KILLS (1000), 
 	@deploy/setup tests
 	QUARRY_TEST_KILLS=$(or $(KILLS),1000) QUARRY_TEST_CUTS=$(or $(CUTS),100) QUARRY_TEST_FILLS=$(or $(FILLS),60) \
 	  QUARRY_TEST_SIGNALS=$(or $(SIGNALS),100) QUARRY_TEST_STEP=1 QUARRY_TEST_POINTS=1 \
-	  $(CARGO) test $(TEST_BUILD) --test durability -- --nocapture --test-threads 1 --skip soak::
-	QUARRY_TEST_EVERY_DAMAGE=1 $(CARGO) test $(TEST_BUILD) --test cli -- --nocapture corruption_of_any_database_file
+	  $(TEST_CARGO) test $(TEST_BUILD) --test durability -- --nocapture --test-threads 1 --skip soak::
+	QUARRY_TEST_EVERY_DAMAGE=1 $(TEST_CARGO) test $(TEST_BUILD) --test cli -- --nocapture corruption_of_any_database_file
 
 real-network: #- Run NODES (20) nodes in network namespaces through ROUNDS (3) partitions; needs root
 	@deploy/setup tests
 	QUARRY_TEST_NODES=$(or $(NODES),20) QUARRY_TEST_ROUNDS=$(or $(ROUNDS),3) \
-	  $(CARGO) test $(TEST_BUILD) --test nodes -- --nocapture --test-threads 1 network_converges_after_joins slow_lossy_link
+	  $(TEST_CARGO) test $(TEST_BUILD) --test nodes -- --nocapture --test-threads 1 network_converges_after_joins slow_lossy_link
 
 soak: #- Soak test for HOURS (24) at clock SPEED (1), or ROUNDS (1800 an hour) without pauses; writes SOAK (soak.csv)
 	@deploy/setup tests
 	QUARRY_TEST_SOAK_SECONDS=$$(awk 'BEGIN { printf "%d", $(or $(HOURS),24) * 3600 / $(or $(SPEED),1) }') \
 	  QUARRY_TEST_SOAK_SPEED=$(or $(SPEED),1) \
 	  QUARRY_TEST_SOAK_ROUNDS=$(or $(ROUNDS),0) QUARRY_TEST_SOAK_CSV=$(abspath $(or $(SOAK),soak.csv)) \
-	  $(CARGO) test $(TEST_BUILD) --test durability -- --nocapture soak::
-
-bench: ## Measure startup: time to RPC and to the first mined block, and memory
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench first_minute
-
-bench-import: #- Time block file imports against Bitcoin Core's kernel and QUARRY_BITCOIND; QUARRY_BENCH="payments empty" selects parts
-	@deploy/setup oracle
-	$(CARGO) build --release --locked $(ORACLE) --bin kernel_import
-	QUARRY_KERNEL_IMPORT="$(CARGO_TARGET_DIR)/release/kernel_import" $(CARGO) bench --profile release --locked --bench import
-
-bench-propagation: #- Measure block propagation through ten nodes; QUARRY_BENCH_BLOCKS (20)
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench propagation
-
-bench-slow-link: #- Time a 480 KB block over slow links, and count its bytes; QUARRY_BENCH="200kbit line" selects cases
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench slow_link
-
-bench-shared-link: #- Sync from one peer and from eight behind one slow link; needs tc; ARGS="--case 4mbit" selects cases
-	@deploy/setup
-	$(CARGO) build --release --locked
-	unshare -rn python3 -B benches/long_chain/shared_link.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
-
-bench-payments: #- Relay transactions through five nodes; QUARRY_BENCH_RATE (2000, or "most"), QUARRY_BENCH_SECONDS (60)
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench payments
-
-bench-sync: #- Time initial block download from one peer; QUARRY_BITCOIND adds Bitcoin Core, QUARRY_BEFORE an older binary
-	@deploy/setup
-	QUARRY_BENCH="$(or $(QUARRY_BENCH),sync long-sync)" $(CARGO) bench --profile release --locked --bench import
-
-bench-long-life: #- Join a year of blocks, move a wallet and restart beside forks; ARGS="--part join" selects parts, QUARRY_BEFORE adds an older binary
-	@deploy/setup
-	$(CARGO) build --release --locked
-	python3 -B benches/long_chain/life.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
-
-bench-long-chain: bench-long-life #- The same, then measure a node that has mined BLOCKS ("300000 3150000") blocks, then sync and import; QUARRY_BITCOIND adds Bitcoin Core
-	@deploy/setup
-	$(CARGO) build --release --locked
-	python3 -B benches/long_chain/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(BLOCKS)
-	QUARRY_BENCH="payments sync" $(CARGO) bench --profile release --locked --bench import
-
-bench-miner: #- Measure the hash rate of each supported SHA-256d kernel; ARGS="--rounds 21" passes arguments
-	@deploy/setup
-	$(CARGO) run --release --locked -- bench-miner $(ARGS)
-
-bench-mining: #- Measure mining latency after a tip change, and generated blocks per second
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench miner
-
-bench-rpc: #- Measure RPC latency while a node mines and imports; QUARRY_BEFORE adds an older binary
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench rpc
-
-bench-mempool: #- Measure mempool throughput by RPC and gossip, and a full 300 MB mempool
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench mempool
-
-bench-dev-chain: #- Time a detached regtest node's start, a reorg and the restore of a snapshot
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench dev_chain
-
-bench-esplora: #- Measure Esplora API latency for an address with 100,000 transactions
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench esplora
-
-bench-lab: #- Measure the lab: startup, memory per node and the accuracy of its links
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench lab
-
-bench-sim: #- Measure the simulator's speed, memory, and agreement with theory and real nodes; QUARRY_BENCH="theory arrivals large scaling graph agreement" selects parts
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench simulator
-
-bench-peers: #- Time the simulator against the checkouts in QUARRY_SIMBLOCK and QUARRY_MININGSIMULATION (needs javac and g++), and the older binary QUARRY_BEFORE
-	@deploy/setup
-	$(CARGO) build --release --locked
-	python3 -B benches/peers/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry"
-
-bench-dashboard: #- Time blocks from being found to being on the dashboard; NODES (8), HISTORY (0), BLOCKS (60); KBITS times its loading
-	@deploy/setup browser
-	$(CARGO) build --release --locked
-	$(BROWSER_PYTHON) tests/browser/bench.py --nodes $(or $(NODES),8) --history $(or $(HISTORY),0) --blocks $(or $(BLOCKS),60) \
-	  $(if $(KBITS),--kbits $(KBITS))
-
-bench-site: site #- Measure the playground's size, its first step at 10 Mbit/s, and its response with 1,000 nodes
-	@deploy/setup browser
-	QUARRY_SITE="$(CARGO_TARGET_DIR)/site" $(BROWSER_PYTHON) tests/browser/bench_site.py
-
-bench-class: #- Measure a class of scripted students; ARGS="load --students 30" selects parts (join, load, flood, lecture) and sizes
-	@deploy/setup
-	$(CARGO) build --release --locked
-	python3 -B benches/classroom/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
+	  $(TEST_CARGO) test $(TEST_BUILD) --test durability -- --nocapture soak::
 
 # The script reads the scenario schema, so it runs after the tests that write their own files.
 docs: ## Regenerate the tables of the manual's reference
-	@deploy/setup tests
+	@deploy/setup runner
 	QUARRY_WRITE_REFERENCE=1 QUARRY_WRITE_RPC=1 $(NEXTEST) --lib --test documents _is_up_to_date
 	python3 -B docs/tools/generate.py "$(CARGO_TARGET_DIR)/release/quarry"
 
@@ -365,7 +273,7 @@ papers: ## Reproduce the classic results, and write docs/papers.md with its plot
 
 difficulty: #- Simulate difficulty adjustment, and print the values behind the bounds of docs/reference/difficulty.md
 	@deploy/setup tests
-	$(CARGO) test $(TEST_BUILD) --test difficulty -- --show-output
+	$(TEST_CARGO) test $(TEST_BUILD) --test difficulty -- --show-output
 
 # rustdoc uses one core, so the quick checks run beside it.
 lint: ## Run every check that is not a test
@@ -383,14 +291,14 @@ format: #- Check formatting with rustfmt
 # Clippy links nothing, so an override replaces the build script that compiles Bitcoin Core's kernel.
 clippy: #- Run Clippy; warnings are errors
 	@deploy/setup checks
-	$(CARGO) clippy $(TEST_BUILD) --workspace --all-targets --all-features -- -D warnings
-	$(CARGO) clippy --release --locked --all-targets $(ORACLE) \
+	$(TEST_CARGO) clippy $(TEST_BUILD) --workspace --all-targets --all-features -- -D warnings
+	$(TEST_CARGO) clippy $(TEST_BUILD) --all-targets $(ORACLE) \
 	  --config "target.$$(rustc --print host-tuple).'libbitcoinkernel.a'.rustc-link-lib=[]" -- -D warnings
 	cargo clippy --release --locked --all-targets $(CLIENTS) -- -D warnings
 
 doc: #- Build the API documentation; warnings are errors
 	@deploy/setup
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(TEST_BUILD) --no-deps --document-private-items
+	RUSTDOCFLAGS="-D warnings" $(TEST_CARGO) doc $(TEST_BUILD) --no-deps --document-private-items
 
 DENY := $(foreach manifest,Cargo.toml tests/clients/Cargo.toml tests/oracle/Cargo.toml,\
   cargo deny --manifest-path $(manifest) --workspace --all-features check --config .deny.toml CHECKS &&) true

@@ -102,6 +102,16 @@ mod without_docker {
     }
 
     #[test]
+    fn tests_reuse_a_release_build_but_releases_never_reuse_a_test_build() {
+        run_script("tests/containers/test-build.sh");
+    }
+
+    #[test]
+    fn summary_names_failed_and_skipped_tests_and_keeps_the_exit_status() {
+        run_script("tests/containers/summary.sh");
+    }
+
+    #[test]
     fn notices_cover_the_linked_libraries() {
         run_script("tests/containers/notices.sh");
     }

@@ -1,5 +1,7 @@
 //! What macOS needs instead of `/proc`, tested in a mount namespace that hides it.
 
+use std::path::Path;
+
 use test_support::cli::DataDir;
 use test_support::harness::skipped;
 
@@ -16,6 +18,9 @@ fn hangup_is_graceful_unless_ignored_and_the_lock_has_a_holder() {
         .contains("no")
     {
         return skipped("a system without /proc", "unshare --mount needs root");
+    }
+    if !Path::new("/bin/ps").exists() {
+        return skipped("a system without /proc", "ps is not installed");
     }
     let up = |wrapper: &str| {
         let mut node = datadir.spawn_shell(&hidden(&format!(

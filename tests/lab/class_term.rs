@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::Command;
 
 use serde_json::{Value, json};
 use test_support::cli::wait_until;
@@ -120,15 +119,7 @@ fn payments_pass_a_frozen_node_and_a_fee_bump_reverses_and_adds_none() {
     let first = pay(3, 0.01, &Value::Null);
     let bumped = pay(3, 0.02, &first["txid"]);
     let pid = lab.column("pid")[3].to_string();
-    let signal = |name: &str| {
-        assert!(
-            Command::new("kill")
-                .args([name, &pid])
-                .status()
-                .unwrap()
-                .success()
-        )
-    };
+    let signal = |name: &str| test_support::harness::signal(&pid, name);
     signal("-STOP");
     let action = json!({ "action": "pay", "from": 3, "to": 1, "amount": 1 });
     let paid = [

@@ -2,7 +2,6 @@
 //! one gift, each completed task once, and the coins and counts that the best chain gives.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{env, fs};
@@ -133,7 +132,7 @@ impl Walk {
             }
         }
         println!("  kill -9 of {} processes", victims.len());
-        Command::new("kill")
+        test_support::harness::kill_command()
             .arg("-9")
             .args(victims.iter().map(Value::to_string))
             .status()

@@ -129,9 +129,8 @@ fn outside(name: &str) {
             command
         }
         None => {
-            let what = format!("bans of public addresses in {name}");
             skipped(
-                &what,
+                "bans of public addresses",
                 "cannot create a network namespace with 'unshare' and 'ip'",
             );
             let mut command = Command::new(program);
@@ -139,7 +138,8 @@ fn outside(name: &str) {
             command
         }
     };
-    let status = Process::spawn(command.args([name, "--exact", "--nocapture"])).wait();
+    let status =
+        Process::spawn(command.args([name, "--exact", "--include-ignored", "--nocapture"])).wait();
     assert_eq!(
         status.code(),
         Some(PASSED),

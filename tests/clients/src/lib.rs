@@ -7,12 +7,11 @@
 mod minerd;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use harness::{FREE_PORTS, Process, output_of, stdout_of, text_of};
+use harness::{FREE_PORTS, Process};
 pub use minerd::Minerd;
 pub use test_support::harness::{self, skipped};
 
@@ -87,54 +86,13 @@ fn address(value: &Value) -> &str {
     value.as_str().expect("node.json has the address")
 }
 
-/// A temporary Python virtual environment with packages from PyPI.
-pub struct Python {
-    directory: TempDir,
-}
-
-impl Python {
-    /// Creates a virtual environment and installs `packages` into it.
-    ///
-    /// # Errors
-    /// Returns the reason if this machine has no usable Python.
-    ///
-    /// # Panics
-    /// If the packages cannot be installed.
-    pub fn with_packages(packages: &[&str]) -> Result<Self, String> {
-        let directory = tempfile::tempdir().expect("a temporary directory can be created");
-        let made = output_of(
-            Command::new("python3")
-                .args(["-m", "venv"])
-                .arg(directory.path()),
-        )
-        .map_err(|error| format!("cannot start python3: {error}"))?;
-        if !made.status.success() {
-            return Err(format!(
-                "python3 cannot create a virtual environment: {}",
-                text_of(&made)
-            ));
-        }
-        let python = Self { directory };
-        let pip = "-m pip install --quiet --disable-pip-version-check";
-        stdout_of(python.command().args(pip.split(' ')).args(packages));
-        Ok(python)
-    }
-
-    /// Runs a script and returns its standard output.
-    ///
-    /// # Panics
-    /// If the script fails.
-    pub fn run(&self, script: &Path, arguments: &[&str]) -> String {
-        stdout_of(self.command().arg(script).args(arguments))
-    }
-
-    /// Returns the path of the environment's interpreter.
-    #[must_use]
-    pub fn interpreter(&self) -> PathBuf {
-        self.directory.path().join("bin").join("python")
-    }
-
-    fn command(&self) -> Command {
-        Command::new(self.interpreter())
-    }
+/// Returns the interpreter of the Python environment that has the packages of `requirements.txt`.
+///
+/// # Panics
+/// If the tests were not started by `make`, which installs that environment.
+#[must_use]
+pub fn python() -> PathBuf {
+    std::env::var_os("QUARRY_TEST_PYTHON")
+        .expect("`make suite SUITE=clients` sets QUARRY_TEST_PYTHON")
+        .into()
 }

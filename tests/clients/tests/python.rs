@@ -1,52 +1,35 @@
 //! Tests with Python libraries from PyPI: `python-bitcoinlib` as RPC client and signer, and `embit`
 //! as an offline signer.
-//!
-//! The tests are skipped with a notice if Python cannot create a virtual environment.
 
-use std::path::PathBuf;
+use std::path::Path;
 
 use bitcoincore_rpc::{Auth, Client, RpcApi};
-use quarry_clients::{Node, Python, skipped};
+use quarry_clients::harness::{command, stdout_of};
+use quarry_clients::{Node, python};
 use serde_json::{Value, json};
 
 /// Coinbase maturity, in blocks.
 const MATURITY: u64 = 100;
 
-fn script(name: &str) -> PathBuf {
-    [env!("CARGO_MANIFEST_DIR"), "scripts", name]
-        .iter()
-        .collect()
-}
-
-fn python(packages: &[&str]) -> Option<Python> {
-    match Python::with_packages(packages) {
-        Ok(python) => Some(python),
-        Err(reason) => {
-            skipped("Python's libraries", &reason);
-            None
-        }
-    }
+/// Runs a script that must succeed, and returns its standard output.
+fn run(script: &str, arguments: &[&str]) -> String {
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts");
+    stdout_of(command(python()).arg(scripts.join(script)).args(arguments))
 }
 
 #[test]
 fn python_bitcoinlib_signs_funds_and_sends_transactions() {
-    let Some(python) = python(&["python-bitcoinlib==0.12.2"]) else {
-        return;
-    };
     let node = Node::start();
     let cookie = node.cookie_file();
     let cookie = cookie.to_str().expect("a path in ASCII");
-    let combined_output = python.run(&script("python_bitcoinlib.py"), &[node.address(), cookie]);
+    let combined_output = run("python_bitcoinlib.py", &[node.address(), cookie]);
     assert!(combined_output.starts_with("paid "), "{combined_output}");
 }
 
 #[test]
 fn embit_signs_offline() {
-    let Some(python) = python(&["embit==0.8.0"]) else {
-        return;
-    };
-    let offline = script("embit_offline.py");
-    let address = python.run(&offline, &["address"]);
+    let offline = "embit_offline.py";
+    let address = run(offline, &["address"]);
 
     let node = Node::start();
     let url = format!("http://{}", node.address());
@@ -63,7 +46,7 @@ fn embit_signs_offline() {
     let previous = coinbase["hex"].as_str().expect("hex");
     let to = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
-    let signed = python.run(&offline, &["sign", previous, "0", to]);
+    let signed = run(offline, &["sign", previous, "0", to]);
 
     let txid = call("sendrawtransaction", &[json!(signed)]);
     call("generatetoaddress", &[json!(1), json!(address)]);

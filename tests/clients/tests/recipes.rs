@@ -11,7 +11,7 @@ use std::{env, fs};
 
 use bitcoincore_rpc::{Auth, Client};
 use quarry_clients::harness::{binary, free_ports, output_of, remove_settings, text_of};
-use quarry_clients::{Node, Python, skipped};
+use quarry_clients::{Node, python, skipped};
 use tempfile::TempDir;
 use test_support::namespace;
 
@@ -19,7 +19,6 @@ const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/develop
 static PAGE: LazyLock<String> = LazyLock::new(|| fs::read_to_string(PAGE_PATH).unwrap());
 /// The argument of `timeout` that ends a recipe which waits for a state that never comes.
 const TIME_LIMIT: &str = "15m";
-const PACKAGES: [&str; 3] = ["pytest==9.2.0", "pytest-xdist==3.9.0", "requests==2.34.2"];
 
 /// Returns the page's code blocks in `language`.
 fn code_blocks<const COUNT: usize>(language: &str) -> [&'static str; COUNT] {
@@ -65,7 +64,7 @@ fn run(command: &mut Command) -> (bool, String) {
 }
 
 /// Runs the page's example and `scripts/test_fixture.py` on each of two workers, at the same time.
-fn pytest(python: &Python, conftest: &str) -> (bool, String) {
+fn pytest(conftest: &str) -> (bool, String) {
     let [_, example, _] = code_blocks("python");
     let directory = directory_with(&[
         ("conftest.py", conftest),
@@ -76,7 +75,7 @@ fn pytest(python: &Python, conftest: &str) -> (bool, String) {
         ),
     ]);
     run(command_in(directory.path())
-        .arg(python.interpreter())
+        .arg(python())
         .args("-m pytest -n 2 --dist each --basetemp temporary".split(' ')))
 }
 
@@ -88,37 +87,29 @@ fn insert_before(code: &str, anchor: &str, addition: &str) -> String {
 
 #[test]
 fn pytest_recipe_isolates_tests_with_the_faucet_and_with_funded_accounts() {
-    let python = match Python::with_packages(&PACKAGES) {
-        Ok(python) => python,
-        Err(reason) => return skipped("the pytest recipe", &reason),
-    };
     let [printed, _, _] = code_blocks("python");
-    let (passed, output) = pytest(&python, printed);
+    let (passed, output) = pytest(printed);
     assert!(passed && output.contains(" 14 passed"), "{output}");
 
     // `--fund` loads a second wallet, so a call without a wallet path is ambiguous.
     let funded = insert_before(printed, r#""--automine""#, r#""--fund", "1", "#);
-    let (passed, output) = pytest(&python, &funded);
+    let (passed, output) = pytest(&funded);
     assert!(!passed, "{output}");
     assert!(output.contains("getnewaddress: {'code': -19"), "{output}");
 
     let remedy = r#"call("unloadwallet", "")"#;
     assert!(PAGE.contains(remedy), "the page names the remedy");
     let unloaded = insert_before(&funded, r#"call("createwallet""#, &format!("{remedy}; "));
-    let (passed, output) = pytest(&python, &unloaded);
+    let (passed, output) = pytest(&unloaded);
     assert!(passed && output.contains(" 14 passed"), "{output}");
 }
 
 #[test]
 fn partition_recipe_reverses_a_payment() {
-    let python = match Python::with_packages(&PACKAGES) {
-        Ok(python) => python,
-        Err(reason) => return skipped("the partition recipe", &reason),
-    };
     let [_, _, recipe] = code_blocks("python");
     let directory = directory_with(&[("test_partition.py", recipe)]);
     let (passed, output) = run(command_in(directory.path())
-        .arg(python.interpreter())
+        .arg(python())
         .args("-m pytest --basetemp temporary".split(' ')));
     assert!(passed && output.contains(" 1 passed"), "{output}");
 }

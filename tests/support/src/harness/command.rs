@@ -65,6 +65,13 @@ pub fn quarry_under(wrapper: &[&str]) -> Command {
     command
 }
 
+/// Prepares the shell's `kill`. A minimal system has no program of that name.
+pub fn kill_command() -> Command {
+    let mut shell = command("sh");
+    shell.args(["-c", r#"kill "$@""#, "kill"]);
+    shell
+}
+
 /// Makes a command append its standard output and standard error to the file `log`.
 pub fn log_to<'a>(log: &Path, command: &'a mut Command) -> &'a mut Command {
     let file = File::options().create(true).append(true).open(log);

@@ -9,8 +9,8 @@ mod wait;
 mod watchdog;
 
 pub use command::{
-    SMALL_LIMITS, binary, command, log_to, output_of, output_with_input, quarry, quarry_under,
-    remove_settings, stdout_of, text_of,
+    SMALL_LIMITS, binary, command, kill_command, log_to, output_of, output_with_input, quarry,
+    quarry_under, remove_settings, stdout_of, text_of,
 };
 pub use ports::{FREE_PORTS, free_ports, node_file};
 pub use process::{Process, signal};

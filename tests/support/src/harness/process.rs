@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tempfile::{NamedTempFile, TempPath};
 
-use super::command::{log_to, stdout_of};
+use super::command::{kill_command, log_to, stdout_of};
 use super::ports::node_file;
 use super::wait::{TIMEOUT, poll};
 use super::watchdog::Watchdog;
@@ -175,7 +175,7 @@ impl Drop for Process {
 /// Sends a signal to any process. `name` is an option of kill(1), such as `-TERM`.
 #[track_caller]
 pub fn signal(pid: impl Display, name: &str) {
-    stdout_of(Command::new("kill").args([name, &pid.to_string()]));
+    stdout_of(kill_command().args([name, &pid.to_string()]));
 }
 
 fn lines_of(stream: Option<impl Read>) -> impl Iterator<Item = String> {

@@ -1,10 +1,11 @@
 //! Kills hung child processes, so that their test fails and the remaining tests still run.
 
 use std::io::{self, Write};
-use std::process::Command;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
+
+use super::command::kill_command;
 
 /// Time limit for a child process. No test comes close to it, even on a busy machine.
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -28,7 +29,7 @@ impl Watchdog {
                 let message = format!("killing process {id}: it has run for {limit:?}\n");
                 // Bypass the harness's output capture, because the test may never finish.
                 let _ = io::stderr().write_all(message.as_bytes());
-                let _ = Command::new("kill").args(["-KILL", &id]).status();
+                let _ = kill_command().args(["-KILL", &id]).status();
             }
         });
         Self { _cancel: cancel }

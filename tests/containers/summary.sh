@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Checks the summary of `make test`, with a command that only writes a report. tests/containers.rs runs this.
+set -euo pipefail
+
+root=$(cd "$(dirname "$0")/../.." && pwd)
+# shellcheck source=tests/containers/checks.sh
+. "$root/tests/containers/checks.sh"
+trap 'rm -rf "$scratch"' EXIT
+cd "$scratch"
+mkdir -p target/nextest/default
+
+cat > junit.xml << 'END'
+<testsuites><testsuite>
+  <testcase name="passes"/>
+  <testcase name="reorg::fails"><failure/></testcase>
+  <testcase name="skips"><system-err>SKIPPED: power loss: it needs root</system-err></testcase>
+  <testcase name="skips_too"><system-err>SKIPPED: full disks: it needs root</system-err></testcase>
+</testsuite></testsuites>
+END
+summary() { python3 -B "$root/tests/summary.py" --left-out 'browser oracle' sh -c "$1"; }
+report='cp junit.xml target/nextest/default'
+
+check "the tests are counted" prints '1 passed, 1 failed, 2 skipped' summary "$report"
+check "skips are grouped by reason" prints 'SKIPPED: full disks; power loss: it needs root' summary "$report"
+check "the other suites are named" prints 'browser, oracle' summary "$report"
+check "a failure is named, and fails the task" fails_with 'make test ARGS=reorg::fails' summary "$report; exit 100"
+summary "$report" > log
+check "CI rejects those skips" fails_with 'did not run' "$root/.ci/check-skips" log
+check "a failed build shows no earlier result" test "$(summary 'exit 101' || echo $?)" = 101
