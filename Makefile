@@ -19,11 +19,12 @@ CLIENTS := --manifest-path tests/clients/Cargo.toml
 ORACLE := --manifest-path tests/oracle/Cargo.toml
 # Every test task has the shipped profile and features, so that all share one build with `make install`.
 TEST_BUILD := --release --locked
+WRAPPER := "$(CURDIR)/tests/rustc-wrapper"
 # The small limits are for the nodes that run inside a test program (docs/dev/testing.md).
-TEST_ENV := RUSTC_WRAPPER="$(CURDIR)/tests/rustc-wrapper" QUARRY_TEST_LIMITS=small
+TEST_ENV := RUSTC_WRAPPER=$(WRAPPER) QUARRY_TEST_WRAPPER="$(shell cksum $(WRAPPER))" QUARRY_TEST_LIMITS=small
 TEST_CARGO := env $(TEST_ENV) $(CARGO)
 NEXTEST := $(TEST_CARGO) nextest run $(TEST_BUILD)
-WITH_SUMMARY := python3 -B tests/summary.py
+WITH_SUMMARY := exec python3 -B tests/summary.py
 BUILD_BINARY := $(TEST_CARGO) build $(TEST_BUILD) --bin quarry
 TEST_CLIENTS = QUARRY_TEST_PYTHON="$(TOOLS)/clients/bin/python" cargo nextest run --release --locked $(CLIENTS) --success-output immediate
 # tests/browser, in the environment that `deploy/setup browser` makes. It leaves no files in the checkout.
@@ -68,7 +69,7 @@ FURTHER_SUITES := pages clients peer browser python oracle
 
 test: ## Run the tests that need only the build's tools and Python 3; ARGS="reorg" selects tests by name (tests/README.md)
 	@deploy/setup runner
-	@$(WITH_SUMMARY) --left-out '$(FURTHER_SUITES)' $(NEXTEST) --workspace --tests $(if $(ARGS),--no-tests warn) $(ARGS)
+	@$(WITH_SUMMARY) --left-out '$(FURTHER_SUITES)' $(NEXTEST) --workspace --tests $(ARGS)
 
 # These suites are the tasks test-NAME. Each other suite is a test program of quarry or of quarry-node.
 TASK_SUITES := unit fuzz sim $(FURTHER_SUITES)
@@ -88,7 +89,7 @@ endif
 
 test-unit:
 	@deploy/setup runner
-	$(TEST_ENV) $(if $(filter core sim pages playground,$(CRATE)),cargo,$(CARGO)) nextest run $(TEST_BUILD) $(addprefix -p quarry-,$(CRATE)) --lib $(ARGS)
+	exec env $(TEST_ENV) $(if $(filter core sim pages playground,$(CRATE)),cargo,$(CARGO)) nextest run $(TEST_BUILD) $(addprefix -p quarry-,$(CRATE)) --lib $(ARGS)
 
 test-sim:
 	@deploy/setup runner

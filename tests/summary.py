@@ -4,6 +4,7 @@
 """
 
 import argparse
+import os
 import re
 import signal
 import subprocess
@@ -13,16 +14,19 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 
-def reports() -> list[Path]:
-    """The reports of all profiles in .config/nextest.toml. CARGO_TARGET_DIR does not move them."""
-    return list(Path("target/nextest").glob("*/junit.xml"))
+def report_of(command: list[str]) -> Path:
+    """The report that .config/nextest.toml asks for. CARGO_TARGET_DIR does not move it."""
+    profile = re.search(r" (?:--profile|-P)[ =]?(\S+)", " ".join(command))
+    return Path("target/nextest", profile[1] if profile else os.environ.get("NEXTEST_PROFILE", "default"), "junit.xml")
 
 
-def summarise(report: Path, left_out: list[str]) -> None:
+def summarise(report: Path, left_out: list[str], is_captured: bool) -> None:
     passed, incomplete = 0, 0
     failed: list[str] = []
     skipped: dict[str, set[str]] = defaultdict(set)
-    for test in ElementTree.parse(report).iter("testcase"):
+    # nextest copies these two characters from a test's output, although XML forbids them.
+    text = re.sub("[\ufffe\uffff]", "", report.read_text(encoding="utf-8"))
+    for test in ElementTree.fromstring(text).iter("testcase"):
         skips = re.findall(r"SKIPPED: (.*?)(: .*)?$", "\n".join(test.itertext()), re.MULTILINE)
         for what, why in skips:
             skipped[why].add(what)
@@ -34,18 +38,21 @@ def summarise(report: Path, left_out: list[str]) -> None:
             passed += 1
 
     if skipped:
-        print("\nSome tests skipped all or a part of their checks. To run them, be root: deploy/setup tests && make test")
+        print("\nSome tests skipped all or a part of their checks. As root, .ci/run installs their tools and runs them.")
         for why, subjects in sorted(skipped.items()):
             print(f"  SKIPPED: {'; '.join(sorted(subjects))}{why}")
+    if not is_captured:
+        print("\nWith --no-capture, a test that skipped its checks counts as passed.")
     if left_out:
         print("\nLeft out, because they need more tools or time (tests/README.md):")
         print(f"  make suite SUITE=NAME   one of {', '.join(left_out)}")
         print("  .ci/run                 all those suites, and the linters")
-        print("  make test-all           all those suites, the full-size tests and the containers")
+        print("  make test-long          the full sizes and further seeds, which nextest lists as skipped")
+        print("  make test-all           every test, also those in containers")
     if failed:
-        print("\nTo repeat a test that failed:")
+        print("\nThese tests failed. ARGS=NAME selects one of them:")
         for name in sorted(failed):
-            print(f"  make test ARGS={name}")
+            print(f"  FAILED: {name}")
     print(f"\n{passed} passed, {len(failed)} failed, {incomplete} skipped")
 
 
@@ -55,16 +62,22 @@ def main() -> int:
     parser.add_argument("command", nargs=argparse.REMAINDER)
     arguments = parser.parse_args()
     # A build that fails writes no report, and an old one would be taken for its result.
-    for report in reports():
+    report = report_of(arguments.command)
+    try:
         report.unlink(missing_ok=True)
+    except OSError as error:
+        sys.exit(f"cannot remove the previous report {report}: {error.strerror}")
     # Ctrl-C also reaches nextest, which must end the tests' processes before this script returns.
     interrupts: list[int] = []
     signal.signal(signal.SIGINT, lambda number, _: interrupts.append(number))
-    status = subprocess.call(arguments.command, close_fds=False)
+    nextest = subprocess.Popen(arguments.command, close_fds=False)
+    signal.signal(signal.SIGTERM, lambda *_: nextest.terminate())
+    status = nextest.wait()
     if interrupts:
         return 128 + signal.SIGINT
-    for report in reports():
-        summarise(report, arguments.left_out.split())
+    if report.exists():
+        is_captured = {"--no-capture", "--nocapture"}.isdisjoint(arguments.command)
+        summarise(report, arguments.left_out.split(), is_captured)
     return status
 
 

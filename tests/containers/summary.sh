@@ -6,6 +6,7 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=tests/containers/checks.sh
 . "$root/tests/containers/checks.sh"
 trap 'rm -rf "$scratch"' EXIT
+unset NEXTEST_PROFILE
 cd "$scratch"
 mkdir -p target/nextest/default
 
@@ -23,7 +24,7 @@ report='cp junit.xml target/nextest/default'
 check "the tests are counted" prints '1 passed, 1 failed, 2 skipped' summary "$report"
 check "skips are grouped by reason" prints 'SKIPPED: full disks; power loss: it needs root' summary "$report"
 check "the other suites are named" prints 'browser, oracle' summary "$report"
-check "a failure is named, and fails the task" fails_with 'make test ARGS=reorg::fails' summary "$report; exit 100"
+check "a failure is named, and fails the task" fails_with 'FAILED: reorg::fails' summary "$report; exit 100"
 summary "$report" > log
 check "CI rejects those skips" fails_with 'did not run' "$root/.ci/check-skips" log
 check "a failed build shows no earlier result" test "$(summary 'exit 101' || echo $?)" = 101
