@@ -84,6 +84,23 @@ fn join_remembers_the_network_the_peer_and_the_key_and_keeps_the_old_chain() {
 }
 
 #[test]
+fn first_node_keeps_its_network_private_until_the_key_is_removed() {
+    let (host, guest) = (with_network("club", 0), with_network("old", 0));
+    host.run(&[&["up", "--network-key-file", "absent.key"][..], &FREE_PORTS].concat())
+        .fails(1, &["absent.key"]);
+    assert!(!host.file("club/joined.toml").exists());
+    let key = host.run(&["network-key", "new"]).ok();
+    drop(up(&host, &["--network-key-file", &key]));
+    let (hosting, invitation) = up(&host, &[]);
+    failed_join(&guest, &invitation, &[]).fails(1, &["handshake failed"]);
+    drop(hosting);
+    fs::remove_file(host.file("club/joined.toml")).unwrap();
+    let (_hosting, invitation) = up(&host, &[]);
+    let (joined, _) = up(&guest, &["--join", &invitation]);
+    assert_eq!(joined.summary["network"], "club");
+}
+
+#[test]
 fn failed_join_names_its_cause_and_changes_nothing() {
     let (host, guest) = (with_network("club", 0), with_network("club", 1));
     let (hosting, invitation) = up(&host, &[]);
@@ -160,4 +177,23 @@ fn invitation_has_the_external_address() {
             format!("{}@{address}", ChainSpec::dev().chain_id())
         );
     }
+}
+
+#[test]
+fn only_local_clients_read_in_ready_which_peer_is_missing() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let (datadir, peer) = (
+        with_network("club", 0),
+        silent.local_addr().unwrap().to_string(),
+    );
+    let _node = up(&datadir, &["--peer", &peer]);
+    let explorer = datadir.json(&["status"])["node"]["explorer"].take();
+    let ready = |header: &str| {
+        let mut stream = std::net::TcpStream::connect(explorer.as_str().unwrap()).unwrap();
+        let request = format!("GET /ready HTTP/1.0\r\nHost: localhost\r\n{header}\r\n");
+        std::io::Write::write_all(&mut stream, request.as_bytes()).unwrap();
+        std::io::read_to_string(stream).unwrap()
+    };
+    wait_until("the peer is named", || ready("").contains(&peer));
+    assert!(ready("Via: proxy\r\n").ends_with("not ready: no peers are connected\n"));
 }

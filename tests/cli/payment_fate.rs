@@ -292,6 +292,28 @@ fn send_waits_for_the_download() {
 }
 
 #[test]
+fn unfinished_download_ends_with_the_command_that_send_names() {
+    let (datadir, node, _) = node_that_is_behind();
+    stop(node);
+    run(&datadir, &pay("1")).fails(1, &["to pay anyway", "mine 1`"]);
+    run(&datadir, &format!("mine 1 --address {NOBODY}")).ok();
+    run(&datadir, &pay("1")).ok();
+}
+
+#[test]
+fn node_with_a_peer_pays_although_nobody_delivers_a_better_chain() {
+    let (datadir, node, _) = node_that_is_behind();
+    let other = easy_network();
+    let _peer = join(&other, (&datadir, &node));
+    let sent = run(&datadir, &pay("1"));
+    assert!(sent.stderr.contains("no peer delivers"), "{sent:?}");
+    sent.ok();
+    for command in ["status", "doctor"] {
+        assert!(run(&datadir, command).ok().contains("no peer delivers"));
+    }
+}
+
+#[test]
 #[ignore = "`make test-long` runs it"]
 fn send_gives_up_on_a_stalled_download_long_variant() {
     let (datadir, _node, _) = node_that_is_behind();

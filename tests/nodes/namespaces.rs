@@ -4,7 +4,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::lan::Lan;
+use crate::lan::{Lan, ip};
 use crate::support::{Node, eventually};
 
 #[test]
@@ -205,5 +205,61 @@ fn status_names_a_busy_mdns_port() {
     eventually(60, "the cause is shown", || {
         node.ok(&["status"])
             .contains("mDNS cannot use UDP port 5353")
+    });
+}
+
+#[test]
+fn new_node_mines_beside_a_closed_one_unless_it_is_a_replica() {
+    let Some(lan) = Lan::new(2) else {
+        return;
+    };
+    let mut closed = lan.node(0, "dev", &["--no-mine", "--allow-peer", "none"]);
+    closed.up(&[]);
+    let mut node = lan.node(1, "dev", &["--hash-rate", "1"]);
+    node.up(&[]);
+    eventually(60, "it mines, and says why it is alone", || {
+        node.log().contains("mining resumed")
+            && node.ok(&["status"]).contains("closes the connection")
+    });
+    node.stop();
+    let prefix = [
+        "ip",
+        "netns",
+        "exec",
+        &lan.host(1),
+        "env",
+        "QUARRY_REPLICA=2",
+    ];
+    let mut replica = Node::new(&prefix, "dev", &["--hash-rate", "1"]);
+    replica.up(&[]);
+    eventually(60, "the replica says what it waits for", || {
+        let status = replica.ok(&["status"]);
+        status.contains(":7667 rejects this new node")
+            && status.contains("waiting for the node's peers")
+    });
+    closed.call("setallowedpeers", &["null"]);
+    eventually(60, "the replica mines", || {
+        replica.log().contains("mining resumed")
+    });
+}
+
+#[test]
+fn status_names_a_lan_node_behind_a_firewall() {
+    let Some(lan) = Lan::new(2) else {
+        return;
+    };
+    let nodes = [0, 1].map(|at| {
+        ip(&format!(
+            "-n {} rule add ipproto tcp sport 7667 blackhole",
+            lan.host(at)
+        ))
+        .unwrap();
+        let mut node = lan.node(at, "dev", &["--no-mine"]);
+        node.up(&[]);
+        node
+    });
+    eventually(60, "the cause is shown", || {
+        let status = nodes[0].ok(&["status"]);
+        status.contains("mDNS has found a node at 10.77.0.") && status.contains("firewall")
     });
 }

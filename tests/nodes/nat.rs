@@ -26,7 +26,7 @@ table inet filter {
 ";
 const MINIUPNPD: &str = "ext_ifname=eth0
 listening_ip=home
-secure_mode=yes
+secure_mode=no
 ipv6_disable=yes
 uuid=00000000-0000-4000-8000-000000000001
 ";
@@ -103,6 +103,27 @@ fn nodes_behind_two_nats_connect_only_with_upnp() {
     eventually(60, "the guest has synced", || guest.tip() == host.tip());
     guest.ok(&["mine", "1"]);
     eventually(60, "the host has the guest's block", || host.height() == 4);
+
+    // The default route moves to a second address, as from a cable to Wi-Fi.
+    let change = |words: &str| ip(&format!("-n {} addr {words} dev eth0", lan.host(2))).unwrap();
+    stdout_of(&mut inside(
+        &lan,
+        2,
+        "sysctl net.ipv4.conf.eth0.promote_secondaries=1",
+    ));
+    change("add 192.168.0.3/24");
+    eventually(60, "the node listens there", || {
+        host.log().contains("192.168.0.3")
+    });
+    change("del 192.168.0.2/24");
+    eventually(60, "the router forwards to that address", || {
+        stdout_of(&mut inside(&lan, 0, "nft list ruleset")).contains("192.168.0.3")
+    });
+    change("del 192.168.0.3/24");
+    eventually(60, "the end of the forwarding is reported", || {
+        let status = host.ok(&["status"]);
+        status.contains("no longer forwards") && !status.contains(&invitation)
+    });
 }
 
 #[test]

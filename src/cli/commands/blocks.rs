@@ -218,9 +218,7 @@ impl Import<'_> {
                 if !is_first && !self.sent.contains(&parent) && !chain.has_header(&parent) {
                     return Ok(false);
                 }
-                // No fsync per block: closing the chain syncs once at the end of the import.
-                let sent = chain.send(block.defer_sync());
-                sent.or_fail_to(format!("import block {hash}"))
+                chain.send(block).or_fail_to(format!("import block {hash}"))
             }
         };
         let response = match response {
@@ -289,7 +287,10 @@ impl Import<'_> {
 /// Calls `submitblock` and interprets its BIP22 result: null for a new block, otherwise a reason.
 fn submit_to_node(client: &Client, block: &Block) -> CliResult<Submitted> {
     let response: Option<String> = client
-        .get("submitblock", json!([hex::encode(block.to_bytes())]))
+        .get(
+            "submitblock",
+            json!([hex::encode(block.to_bytes()), "batch"]),
+        )
         .or_fail()?;
     match response.as_deref() {
         None => Ok(Submitted::New),

@@ -3,46 +3,31 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use quarry_node::network::{SyncProgress, SyncStage};
-use quarry_node::rpc::results::{GetBlockchainInfo, GetNodeInfo};
-use serde_json::json;
+use quarry_node::network::SyncStage;
+use quarry_node::rpc::results::GetBlockchainInfo;
 
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::term::progress;
 use crate::cli::wallet_client::WalletClient;
 
-/// How long a node that is behind may make no progress. A stalled peer is replaced sooner.
+/// How long to wait while no peer delivers. A lost peer is dialed again sooner.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long to wait for the headers of a peer that only claims to be ahead.
-const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for the last few blocks.
-const LAST_BLOCKS_TIMEOUT: Duration = Duration::from_secs(2);
-/// The uptime within which a node usually reaches the peers that it knows.
-const CONNECT_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Says how far the chain is behind, if it is. What the wallet shows is then partial.
 pub(super) fn lag(chain: &GetBlockchainInfo) -> Option<String> {
-    let SyncProgress {
-        state,
-        height,
-        target,
-    } = chain.sync?;
-    Some(match state {
+    let sync = chain.sync?;
+    let (height, target) = (sync.height, sync.target);
+    Some(match sync.state {
         SyncStage::Synced => return None,
-        SyncStage::Claimed => {
-            format!("a peer reports more blocks than the {height} that are downloaded")
-        }
         SyncStage::BelowMinimumWork => {
             "the chain has less work than --minimum-chain-work".to_owned()
         }
         _ if height < target => {
             format!("the chain is downloaded only up to block {height} of {target}")
         }
-        SyncStage::Downloading | SyncStage::Stalled => {
-            "a chain with more work is not downloaded yet".to_owned()
-        }
+        _ => "a chain with more work is not downloaded yet".to_owned(),
     })
 }
 
@@ -66,80 +51,60 @@ pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Op
     }
 }
 
-/// Whether more than a peer's claim says that the node is behind. It must not pay then.
-fn is_far_behind(chain: &GetBlockchainInfo) -> bool {
-    chain
-        .sync
-        .is_some_and(|sync| sync.is_behind() && sync.state != SyncStage::Claimed)
-}
-
-/// Waits until the node has the blocks that it knows of, because they may spend the wallet's coins.
-/// Fails if it stays far behind.
+/// Waits while the node is behind, because the missing blocks may spend the wallet's coins. Fails if
+/// no peer delivers them.
 pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult {
-    wait_for_first_peer(wallet)?;
-    let mut chain = wallet.chain()?;
-    let (mut target, mut last_progress, mut bar) = (chain.headers, Instant::now(), None);
-    let give_up = |chain: &GetBlockchainInfo, why: String| {
-        let lag = lag(chain).unwrap_or_default();
-        let text = format!("{lag}, and a later block may spend your coins; {why}");
-        Err(CliError::Failure(text))
-    };
-    if !wallet.has_node() {
-        let why = format!("finish the download with `{}`", context.command("up"));
-        return if is_far_behind(&chain) {
-            give_up(&chain, why)
-        } else {
-            Ok(())
+    let (mut delivered_at, mut bar, mut reason) = (Instant::now(), None, String::new());
+    let (mut target, mut is_cut_short) = (0, false);
+    loop {
+        let chain = wallet.chain()?;
+        let Some(sync) = chain.sync else {
+            return Ok(());
         };
-    }
-    while chain.initialblockdownload || chain.blocks < target.min(chain.headers) {
-        let stalled = last_progress.elapsed();
-        let state = chain.sync.map(|sync| sync.state);
-        match (is_far_behind(&chain), chain.initialblockdownload) {
-            // On a slow link, one response can take minutes.
-            _ if state == Some(SyncStage::Downloading) => {}
-            (true, _) if stalled >= STALL_TIMEOUT => {
-                let peers = context.command("peers");
-                return give_up(
-                    &chain,
-                    format!("the download has stalled, so check `{peers}`"),
-                );
-            }
-            (false, true) if stalled >= CLAIM_TIMEOUT => break,
-            (false, false) if stalled >= LAST_BLOCKS_TIMEOUT => break,
-            _ => {}
+        if sync.is_syncing() {
+            (delivered_at, target, is_cut_short) = (Instant::now(), sync.target, false);
         }
-        if let Some((lag, sync)) = lag(&chain).zip(chain.sync) {
+        // A block of the node's own ends a stall, but it does not finish the awaited download.
+        is_cut_short |= target > 0 && sync.state == SyncStage::Stalled;
+        if let Some(lag) = lag(&chain) {
+            reason = format!("{lag}, and a later block may spend your coins");
+        } else if sync.connecting {
+            reason = "the node has not met its peers yet".to_owned();
+        } else if sync.height < target.min(sync.target) {
+            delivered_at = Instant::now();
+        } else if !sync.undelivered {
+            return Ok(());
+        } else if !is_cut_short {
+            context.out.note(format_args!(
+                "warning: a chain with more work exists, which no peer delivers; if it arrives \
+                 and lacks the coins that you spend now, this transaction is lost"
+            ));
+            return Ok(());
+        }
+        if !wallet.has_node() || delivered_at.elapsed() >= STALL_TIMEOUT {
+            let resume = context.command(if wallet.has_node() {
+                "peers add ADDRESS"
+            } else {
+                "up"
+            });
+            let skip = match sync.state {
+                SyncStage::BelowMinimumWork => "restart the node without that setting".to_owned(),
+                _ => format!("run `{}` first", context.command("mine 1")),
+            };
+            return Err(CliError::Failure(format!(
+                "{reason}; the download has stalled, so finish it with `{resume}`, or, to pay anyway, {skip}"
+            )));
+        }
+        if sync.is_behind() {
             let bar = bar.get_or_insert_with(|| {
                 context
                     .out
-                    .note(format_args!("note: waiting, because {lag}"));
+                    .note(format_args!("note: waiting, because {reason}"));
                 progress::blocks("Downloading", sync.target.into())
             });
             bar.set_length(sync.target.into());
             bar.set_position(sync.height.into());
         }
         sleep(POLL_INTERVAL);
-        let before = std::mem::replace(&mut chain, wallet.chain()?);
-        // The blocks that a node without peers mines itself are no progress.
-        let position = |chain: &GetBlockchainInfo| (chain.sync.map(|it| it.height), chain.headers);
-        let has_changed = position(&chain) != position(&before);
-        if has_changed && (is_far_behind(&before) || is_far_behind(&chain)) && wallet.has_peer() {
-            (target, last_progress) = (chain.headers, Instant::now());
-        }
     }
-    Ok(())
-}
-
-/// A node that has just started does not know yet that it is behind.
-fn wait_for_first_peer(wallet: &WalletClient<'_>) -> CliResult {
-    if wallet.has_node() && wallet.is_cut_off() {
-        let node: GetNodeInfo = wallet.query("getnodeinfo", json!([]))?;
-        let uptime = Duration::try_from_secs_f64(node.uptime).unwrap_or(CONNECT_TIME);
-        let end = Instant::now() + CONNECT_TIME.saturating_sub(uptime);
-        while Instant::now() < end && !wallet.has_peer() {
-            sleep(POLL_INTERVAL);
-        }
-    }
-    Ok(())
 }

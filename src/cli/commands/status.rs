@@ -194,12 +194,14 @@ fn mining(node: &NodeStatus) -> String {
         automine: node.automine == Some(true),
         payout: None,
     };
+    let pause = node
+        .sync
+        .filter(|_| node.miner.address.is_some() && !node.miner.running);
     match auto.describe() {
-        None if node.miner.address.is_some()
-            && node.sync.is_some_and(SyncProgress::pauses_mining) =>
-        {
-            "paused until the node has synced".to_owned()
+        None if pause.is_some_and(SyncProgress::pauses_mining) => {
+            "paused until the node has synced".into()
         }
+        None if pause.is_some_and(|it| it.connecting) => "waiting for the node's peers".into(),
         Some(auto) if node.miner.address.is_none() => auto,
         Some(auto) => format!("{}; {auto}", miner(&node.miner)),
         None => miner(&node.miner),
@@ -219,7 +221,7 @@ fn miner(miner: &GetMiningStatus) -> String {
 
 /// Formats the block height, with the sync progress if the node is behind.
 fn progress(height: u32, sync: Option<SyncProgress>) -> String {
-    match sync.filter(|sync| sync.is_behind()) {
+    match sync.filter(|sync| sync.is_behind() || sync.undelivered) {
         Some(sync) => format!("{height}; {sync}"),
         None => height.to_string(),
     }
@@ -241,6 +243,8 @@ mod tests {
                     state,
                     height: 999,
                     target: 1_000,
+                    connecting: false,
+                    undelivered: false,
                 }),
             )
         };

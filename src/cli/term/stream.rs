@@ -14,7 +14,9 @@ use std::thread::Builder;
 use std::time::Duration;
 
 use quarry_core::util::sync::lock;
+use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{FileType, fstat};
+use rustix::io::Errno;
 use rustix::stdio::{stderr, stdout};
 
 /// Unread bytes from which on messages are dropped: the log of some thousand mined blocks.
@@ -140,7 +142,13 @@ struct Unbuffered(BorrowedFd<'static>);
 
 impl Write for Unbuffered {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        Ok(rustix::io::write(self.0, bytes)?)
+        let written = rustix::io::write(self.0, bytes);
+        // Another process has set `O_NONBLOCK`. `write_all` repeats an interrupted write.
+        if written == Err(Errno::AGAIN) {
+            poll(&mut [PollFd::new(&self.0, PollFlags::OUT)], None)?;
+            return Err(io::ErrorKind::Interrupted.into());
+        }
+        Ok(written?)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -172,5 +180,19 @@ mod tests {
         itertools::assert_equal(numbers.take(1_024), 0..1_024);
         stream.enqueue(b"next\n").unwrap();
         assert_eq!(lines.next().unwrap(), "next");
+    }
+
+    #[test]
+    fn full_non_blocking_pipe_loses_nothing() {
+        let (mut reader, writer) = io::pipe().unwrap();
+        rustix::io::ioctl_fionbio(&writer, true).unwrap();
+        let writer: &io::PipeWriter = Box::leak(Box::new(writer));
+        let message = vec![7; 16 << 20];
+        let mut received = vec![0; message.len()];
+        let reading = std::thread::spawn(move || {
+            io::Read::read_exact(&mut reader, &mut received).map(|()| received)
+        });
+        Unbuffered(writer.as_fd()).write_all(&message).unwrap();
+        assert!(reading.join().unwrap().unwrap() == message);
     }
 }

@@ -1,4 +1,4 @@
-//! Detects a Kubernetes pod, and the file modes that the kubelet imposes on its volumes.
+//! Detects a Compose replica or a Kubernetes pod, and the modes that the kubelet imposes on volumes.
 //!
 //! Secret files must normally be private to their owner. A pod cannot always arrange that, and it
 //! has no other users to hide them from. These exceptions never apply outside a pod, where the same
@@ -18,6 +18,11 @@ const SETGID: u32 = 0o2000;
 /// even with `enableServiceLinks: false`.
 pub fn is_pod() -> bool {
     env::var_os("KUBERNETES_SERVICE_HOST").is_some_and(|host| !host.is_empty())
+}
+
+/// Returns whether this is a replica of the Compose file, whose LAN is the network to join.
+pub fn is_replica() -> bool {
+    env::var_os("QUARRY_REPLICA").is_some_and(|number| !number.is_empty())
 }
 
 /// Returns whether `file` is on a read-only mount of a pod, as a Secret is. Such a file belongs to

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use quarry_core::consensus::RuleError;
-use quarry_core::primitives::{Block, BlockHash, UtxoDiff};
+use quarry_core::primitives::{Block, BlockHash};
 
 use super::block_index::BlockIndex;
 use super::connect::{ChainUpdate, ConnectError, FinishedUpdate, NewBlock, stored_block};
@@ -25,9 +25,6 @@ use super::verify::check_local_corruption;
 use crate::events::{BlockSeen, ChainEvent, Event};
 use crate::storage::{Batch, Durability, StorageError};
 
-/// Blocks older than this many target spacings count as initial block download (IBD). Their commits
-/// are not fsynced individually.
-const IBD_AGE_SPACINGS: u64 = 60;
 /// Maximum number of blocks between fsyncs while they are deferred. Bounds the loss on power
 /// failure.
 const SYNC_EVERY: u32 = 500;
@@ -45,6 +42,8 @@ pub(super) struct TipChange<'p> {
     seen: Option<BlockSeen>,
     /// Whether `invalidateblock`, `reconsiderblock` or `preciousblock` triggered the change.
     is_manual: bool,
+    /// Whether the new block is one of a series, such as a download or an import.
+    expects_more: bool,
     /// The last published tip, and the lowest tip height since then. `None` if the published tip is
     /// current.
     unpublished: Option<(BlockHash, u32)>,
@@ -63,6 +62,7 @@ impl<'p> TipChange<'p> {
             new_block,
             seen: pending.and_then(|pending| pending.seen),
             is_manual: pending.is_some() && new_block.is_none(),
+            expects_more: pending.is_some_and(|pending| pending.defer_sync),
             unpublished: None,
             has_disconnected: false,
             cached_blocks: HashMap::new(),
@@ -173,9 +173,8 @@ struct Step<'s> {
     base_height: u32,
     /// Number of blocks connected, from the start of [`Route::connect`].
     connected: usize,
-    /// The tip after this step, and its timestamp.
+    /// The tip after this step.
     tip: BlockHash,
-    tip_time: u64,
 }
 
 /// The reason why a [`Step`] could not be built.
@@ -211,10 +210,9 @@ impl Engine {
     pub(super) fn activate(
         &mut self,
         pending: Option<&PendingWrite>,
-        now: u64,
     ) -> Result<Vec<(BlockHash, RuleError)>, StorageError> {
         let mut change = TipChange::new(pending);
-        while self.step(&mut change, now)? {}
+        while self.step(&mut change)? {}
         if let Some(pending) = change.pending.take() {
             let mut batch = self.shared.store.batch();
             put_pending(&mut batch, &self.shared.block_index(), pending);
@@ -222,7 +220,7 @@ impl Engine {
             self.shared.store.commit(batch, Durability::Buffered)?;
         }
         // The last batch skipped its fsync if another batch was expected to follow.
-        if change.requires_sync() && self.has_unsynced() {
+        if change.requires_sync() {
             self.sync()?;
         }
         self.publish_tip_change(&mut change)?;
@@ -233,17 +231,13 @@ impl Engine {
     /// Advances towards the best chain by one write batch (Bitcoin Core's
     /// `ActivateBestChainStep`). Returns `false` if the best chain is already active, or if the
     /// node is shutting down and leaves the rest to the next startup.
-    pub(super) fn step(
-        &mut self,
-        change: &mut TipChange<'_>,
-        now: u64,
-    ) -> Result<bool, StorageError> {
+    pub(super) fn step(&mut self, change: &mut TipChange<'_>) -> Result<bool, StorageError> {
         let shared = Arc::clone(&self.shared);
         let Some(route) = Route::to_best_chain(&shared, change) else {
             return shared.store.check_readable().map(|()| false);
         };
         match self.build_step(&shared, &route, change) {
-            Ok(step) => self.commit_step(step, &route, change, now)?,
+            Ok(step) => self.commit_step(step, &route, change)?,
             Err(StepError::Invalid(hash, rule)) => {
                 self.handle_invalid_block(hash, rule, &route, change)?
             }
@@ -284,9 +278,6 @@ impl Engine {
             base_height,
             connected,
             tip,
-            tip_time: block_index
-                .get(&tip)
-                .map_or(0, |record| record.header.time.into()),
         })
     }
 
@@ -296,17 +287,24 @@ impl Engine {
         step: Step<'_>,
         route: &Route<'_>,
         change: &mut TipChange<'_>,
-        now: u64,
     ) -> Result<(), StorageError> {
         change.record_step(route, step.base_height);
-        let durability = self.step_durability(&step, route, change, now);
+        // An intermediate step may always defer its fsync.
+        let may_defer = step.tip != route.target || change.expects_more && !change.requires_sync();
+        let blocks = route.disconnect.len() + step.connected;
+        let durability = self.durability(u32::try_from(blocks).unwrap_or(u32::MAX), may_defer);
         self.shared.store.commit(step.update.batch, durability)?;
         // Update the block index immediately: until then, it disagrees with the database.
         let connected = &route.connect[..step.connected];
         self.shared
             .block_index_mut()
             .set_active(step.base_height, connected);
-        self.update_coin_cache(&step.update.diff, step.tip_time, now);
+        // At the tip, the cache is not worth its memory.
+        if change.expects_more {
+            self.coins.apply(&step.update.diff);
+        } else {
+            self.coins.clear();
+        }
         self.stats = step.update.stats;
         self.archived = self.archived.min(step.base_height + 1);
         change.cached_blocks = step.update.cached_blocks;
@@ -315,24 +313,6 @@ impl Engine {
             change.pending = None;
         }
         Ok(())
-    }
-
-    /// Decides whether a step is fsynced. An intermediate step may always defer its fsync. The
-    /// last one may do so only if more blocks are expected and it is neither a reorg nor a manual
-    /// change.
-    fn step_durability(
-        &mut self,
-        step: &Step<'_>,
-        route: &Route<'_>,
-        change: &TipChange<'_>,
-        now: u64,
-    ) -> Durability {
-        let is_intermediate = step.tip != route.target;
-        let expects_more = change.pending.is_some_and(|pending| pending.defer_sync)
-            || self.is_ibd_block(step.tip_time, now);
-        let may_defer = is_intermediate || (expects_more && !change.requires_sync());
-        let blocks = route.disconnect.len() + step.connected;
-        self.durability(u32::try_from(blocks).unwrap_or(u32::MAX), may_defer)
     }
 
     /// Marks a block that failed to connect as invalid, unless local corruption caused the
@@ -415,24 +395,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Applies a committed diff to the coin cache during IBD. After IBD the cache is not worth its
-    /// memory and is cleared.
-    pub(super) fn update_coin_cache(&mut self, diff: &UtxoDiff, block_time: u64, now: u64) {
-        if self.is_ibd_block(block_time, now) {
-            self.coins.apply(diff)
-        } else {
-            self.coins.clear()
-        }
-    }
-
-    /// Whether a block with this timestamp is old enough to count as IBD.
-    pub(super) fn is_ibd_block(&self, block_time: u64, now: u64) -> bool {
-        let age = now.saturating_sub(block_time);
-        age > IBD_AGE_SPACINGS * u64::from(self.shared.spec.target_spacing)
-    }
-
     /// Decides whether a commit of `blocks` blocks is fsynced. With `may_defer` (more blocks
-    /// follow, or IBD), only one commit per `SYNC_EVERY` blocks is.
+    /// follow), only one commit per `SYNC_EVERY` blocks is.
     pub(super) fn durability(&mut self, blocks: u32, may_defer: bool) -> Durability {
         self.unsynced += blocks;
         if !self.sync_writes || (may_defer && self.unsynced < SYNC_EVERY) {
@@ -449,7 +413,9 @@ impl Engine {
 
     /// Fsyncs all commits so far.
     pub fn sync(&mut self) -> Result<(), StorageError> {
-        self.shared.store.sync()?;
+        if self.has_unsynced() {
+            self.shared.store.sync()?;
+        }
         self.unsynced = 0;
         Ok(())
     }
@@ -484,7 +450,7 @@ impl Engine {
     /// Marks a block invalid and disconnects it if it is on the active chain (`invalidateblock`).
     ///
     /// The flag and the block's disconnection share one batch, so a crash keeps both or neither.
-    pub fn invalidate(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
+    pub fn invalidate(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
         let known = self
             .shared
             .block_index()
@@ -494,11 +460,11 @@ impl Engine {
             return Err(SubmitError::UnknownBlock(*hash));
         }
         self.shared.block_index_mut().mark_invalid(hash);
-        self.activate_after_manual_change(vec![*hash], now)
+        self.activate_after_manual_change(vec![*hash])
     }
 
     /// Clears the invalid flag of a block, its ancestors and its descendants (`reconsiderblock`).
-    pub fn reconsider(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
+    pub fn reconsider(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
         let shared = Arc::clone(&self.shared);
         if shared.block_index().get(hash).is_none() {
             return Err(SubmitError::UnknownBlock(*hash));
@@ -516,29 +482,25 @@ impl Engine {
         if let Some(error) = failure {
             return Err(error.into());
         }
-        self.activate_after_manual_change(changed, now)
+        self.activate_after_manual_change(changed)
     }
 
     /// Counts a manual change of the invalid flags of `changed`, stores it and moves the tip.
-    fn activate_after_manual_change(
-        &mut self,
-        changed: Vec<BlockHash>,
-        now: u64,
-    ) -> Result<(), SubmitError> {
+    fn activate_after_manual_change(&mut self, changed: Vec<BlockHash>) -> Result<(), SubmitError> {
         let changes = &self.shared.manual_validity_changes;
         changes.fetch_add(1, Ordering::Release);
-        self.activate(Some(&PendingWrite::of_records(changed)), now)?;
+        self.activate(Some(&PendingWrite::of_records(changed)))?;
         Ok(())
     }
 
     /// Makes a block the tip, unless another chain has more work (`preciousblock`).
-    pub fn prefer(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
+    pub fn prefer(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
         if self.shared.block_index().get(hash).is_none() {
             return Err(SubmitError::UnknownBlock(*hash));
         }
         let changed = self.shared.block_index_mut().prefer(hash);
         let reordered = PendingWrite::of_records(changed);
-        self.activate(Some(&reordered), now)?;
+        self.activate(Some(&reordered))?;
         Ok(())
     }
 

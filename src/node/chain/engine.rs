@@ -94,7 +94,6 @@ impl Engine {
         spec: Arc<ChainSpec>,
         events: EventLog,
         sync_writes: bool,
-        now: u64,
     ) -> Result<Self, ChainError> {
         let genesis = spec.genesis_block();
         let genesis_hash = genesis.hash();
@@ -144,7 +143,7 @@ impl Engine {
                     "blocks below the tip {tip} are missing"
                 )));
             }
-            engine.activate(None, now)?;
+            engine.activate(None)?;
             // Side branches that were loaded for a change need not wait for the next batch.
             engine.shared.block_index_mut().evict(engine.archived)?;
         }
@@ -308,7 +307,7 @@ impl Engine {
             raw: block.take_raw(),
             changed,
         };
-        let rejected = self.activate(Some(&pending), now)?;
+        let rejected = self.activate(Some(&pending))?;
         if let Some((_, rule)) = rejected.into_iter().find(|(bad, _)| bad == hash) {
             return Err(SubmitError::Invalid(rule));
         }

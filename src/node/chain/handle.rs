@@ -20,7 +20,7 @@ pub(super) type Reply<T> = oneshot::Sender<Result<T, SubmitError>>;
 
 /// A request to the chain thread.
 pub(super) enum Command {
-    /// A block, and whether the submitter sends another without waiting for the response.
+    /// A block, and whether it is one of a series that the chain may write in batches.
     Block(Box<PreparedBlock>, bool, Reply<BlockAccepted>),
     Headers(Vec<BlockHeader>, Reply<HeadersAccepted>),
     Invalidate(BlockHash, Reply<()>),
@@ -143,11 +143,7 @@ impl ChainHandle {
         &self,
         block: PreparedBlock,
     ) -> Result<BlockAccepted, SubmitError> {
-        let (reply, response) = oneshot::channel();
-        let command = Command::Block(Box::new(block), false, reply);
-        let sent = self.commands.send(command).await;
-        sent.map_err(|_| SubmitError::Stopped)?;
-        response.await.map_err(|_| SubmitError::Stopped)?
+        self.send_prepared(block, false).await?.wait().await
     }
 
     /// Blocking variant of [`Self::submit_block`].

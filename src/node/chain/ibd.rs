@@ -1,6 +1,6 @@
 //! Batched block connection for initial block download (IBD) and imports.
 //!
-//! Old blocks that extend the tip are staged in a [`Segment`]: their coins go into a UTXO diff,
+//! A series of blocks on the tip is staged in a [`Segment`]: their coins go into a UTXO diff,
 //! and their scripts to the script pool. A segment is committed in one write batch when it is full
 //! or no more blocks arrive. A second segment fills meanwhile, so that script verification overlaps
 //! with disk writes. While the chain thread commits one segment, the thread `chain-batch` encodes
@@ -11,8 +11,8 @@
 //!   chain.
 //! - A block is not visible before its segment is committed. Until then the block index has only
 //!   its header, the submitter gets no response, and no `Connected` event is published.
-//! - Committing a segment gives the same state as connecting its blocks one at a time. Forks,
-//!   invalid blocks and recent blocks take the single-block path, after all segments are committed.
+//! - Committing a segment gives the same state as connecting its blocks one at a time. Forks and
+//!   invalid blocks take the single-block path, after all segments are committed.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -163,18 +163,17 @@ impl<'s> IbdPipeline<'s> {
         full.chain(&self.open.blocks)
     }
 
-    /// Stages a block. If it needs the single-block path, returns it and changes nothing.
+    /// Stages a block of a series. If it needs the single-block path, returns it and changes nothing.
     pub fn stage(
         &mut self,
         engine: &mut Engine,
-        mut block: PreparedBlock,
+        block: PreparedBlock,
         reply: Reply<BlockAccepted>,
         now: u64,
     ) -> Result<Option<NotStaged>, SubmitError> {
-        let shared = self.shared;
+        let (shared, mut block) = (self.shared, block.defer_sync());
         let block_index = shared.block_index();
-        let Some((record, is_new)) = self.stageable_record(engine, &block_index, &block, now)
-        else {
+        let Some((record, is_new)) = self.stageable_record(&block_index, &block, now) else {
             return Ok(Some((block, reply)));
         };
         let Ok(checked) = shared.check_body(&block_index, &mut block) else {
@@ -245,7 +244,6 @@ impl<'s> IbdPipeline<'s> {
     /// needs the single-block path.
     fn stageable_record(
         &self,
-        engine: &Engine,
         block_index: &BlockIndex,
         block: &PreparedBlock,
         now: u64,
@@ -254,10 +252,7 @@ impl<'s> IbdPipeline<'s> {
         let hash = block.hash();
         let active = block_index.tip().0;
         let tip = self.last().unwrap_or(active);
-        if header.prev_block != tip
-            || !engine.is_ibd_block(u64::from(header.time), now)
-            || block_index.best_candidate() != Some(active)
-        {
+        if header.prev_block != tip || block_index.best_candidate() != Some(active) {
             return None;
         }
         let (record, is_new) = match block_index.get_header(&hash, header) {
@@ -351,7 +346,7 @@ fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result
     let shared = Arc::clone(engine.shared());
     let Encoded { mut batch, stats } = encoded;
     for staged in blocks {
-        // The transactions stay out of the signature cache: old blocks are rarely disconnected.
+        // The transactions stay out of the signature cache: these blocks are rarely disconnected.
         if let Some(scripts) = &staged.scripts {
             let (hash, height) = (staged.checked.hash(), staged.record.height);
             put_hints(&mut batch, &shared, &hash, height, scripts);

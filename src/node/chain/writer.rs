@@ -25,7 +25,7 @@ use crate::storage::{StorageError, Store};
 /// Capacity of the command queue. Senders wait when it is full.
 const QUEUE_CAPACITY: usize = 64;
 
-/// How long staged blocks wait for the next block, if the submitter announced one.
+/// How long staged blocks wait for the next block.
 const BATCH_TIMEOUT: Duration = Duration::from_millis(20);
 /// Idle time after which unsynced commits are fsynced. Bounds how long an idle node can lose them
 /// to a power failure.
@@ -87,13 +87,11 @@ pub fn open(
 ) -> Result<(ChainHandle, ChainWriter), ChainError> {
     let store = Store::open(path, &spec.chain_id(), &spec.to_toml())
         .map_err(|error| to_chain_error(error, path, &spec))?;
-    let now = (options.clock)();
     let engine = Engine::open(
         store,
         Arc::new(spec),
         EventLog::default(),
         options.sync_writes,
-        now,
     )?;
     let shared = Arc::clone(engine.shared());
     let (commands, queue) = mpsc::channel(QUEUE_CAPACITY);
@@ -138,97 +136,62 @@ fn run(
         taken: Vec::new(),
         waker: Waker::from(Arc::new(Unpark(thread::current()))),
     };
-    let mut more_follow = false;
-    loop {
-        let idle = ibd.is_empty();
-        let next = queue.next(match (idle, more_follow) {
-            (true, _) => engine.has_unsynced().then_some(SYNC_AFTER),
-            (false, true) => Some(BATCH_TIMEOUT),
-            (false, false) => Some(Duration::ZERO),
-        });
-        let now = clock();
-        // Commit staged blocks before any command that is not staged, so that it sees the current
-        // chain.
-        let command = match next {
-            Next::Command(Command::Block(block, more, reply)) => {
-                more_follow = more;
-                let staged = ibd.stage(&mut engine, *block, reply, now);
-                match staged {
-                    Ok(None) => continue,
-                    Ok(Some((block, reply))) => Ok(Command::Block(Box::new(block), more, reply)),
-                    Err(failure) => Err(failure),
-                }
-            }
-            Next::Command(command) => Ok(command),
-            Next::Timeout => {
-                let done = if idle {
-                    engine.sync().map_err(SubmitError::from)
-                } else {
-                    ibd.commit_all(&mut engine, now)
-                };
-                match done {
-                    Ok(()) => continue,
-                    Err(failure) => Err(failure),
-                }
-            }
-            Next::Closed => Ok(Command::Stop),
+    // The queue closes only after the failure is published.
+    if let Err(error) = process_commands(&mut engine, &mut ibd, &mut queue, clock) {
+        let failure = match error {
+            SubmitError::Storage(failure) => failure,
+            other => other.to_string(),
         };
-        let settled = command.and_then(|command| {
-            ibd.commit_all(&mut engine, now)?;
-            Ok(command)
-        });
-        let command = match settled {
-            Ok(command) => command,
-            Err(failure) => {
-                let failure = match failure {
-                    SubmitError::Storage(failure) => failure,
-                    other => other.to_string(),
-                };
-                failed.send_replace(Some(failure.clone()));
-                return Err(WriterFailure(failure));
-            }
-        };
-        let failure = match command {
-            Command::Block(block, _, reply) => respond(reply, engine.accept_block(*block, now)),
-            Command::Headers(headers, reply) => {
-                respond(reply, engine.accept_headers(&headers, now))
-            }
-            Command::Invalidate(hash, reply) => respond(reply, engine.invalidate(&hash, now)),
-            Command::Reconsider(hash, reply) => respond(reply, engine.reconsider(&hash, now)),
-            Command::Prefer(hash, reply) => respond(reply, engine.prefer(&hash, now)),
-            Command::Sync(reply) => respond(reply, sync_if_needed(&mut engine)),
-            #[cfg(test)]
-            Command::Panic => panic!("boo in the chain"),
-            #[cfg(test)]
-            Command::HasUnsynced(reply) => respond(reply, Ok(engine.has_unsynced())),
-            Command::Stop => break,
-        };
-        if let Some(failure) = failure {
-            failed.send_replace(Some(failure.clone()));
-            return Err(WriterFailure(failure));
-        }
+        failed.send_replace(Some(failure.clone()));
+        return Err(WriterFailure(failure));
     }
     engine
         .flush()
         .map_err(|error| WriterFailure(error.to_string()))
 }
 
-/// Fsyncs if there are unsynced commits.
-fn sync_if_needed(engine: &mut Engine) -> Result<(), SubmitError> {
-    if engine.has_unsynced() {
-        engine.sync().map_err(SubmitError::from)
-    } else {
-        Ok(())
+fn process_commands(
+    engine: &mut Engine,
+    ibd: &mut IbdPipeline<'_>,
+    queue: &mut Queue,
+    clock: &Clock,
+) -> Result<(), SubmitError> {
+    loop {
+        let is_idle = ibd.is_empty();
+        let sync_after = engine.has_unsynced().then_some(SYNC_AFTER);
+        let next = queue.next((!is_idle).then_some(BATCH_TIMEOUT).or(sync_after));
+        let now = clock();
+        let command = match next {
+            Some(Command::Block(block, true, reply)) => {
+                match ibd.stage(engine, *block, reply, now)? {
+                    Some((block, reply)) => Some(Command::Block(block.into(), true, reply)),
+                    None => continue,
+                }
+            }
+            other => other,
+        };
+        // A command that is not staged must see the current chain.
+        ibd.commit_all(engine, now)?;
+        let Some(command) = command else {
+            if is_idle {
+                engine.sync()?;
+            }
+            continue;
+        };
+        match command {
+            Command::Block(block, _, reply) => respond(reply, engine.accept_block(*block, now)),
+            Command::Headers(list, reply) => respond(reply, engine.accept_headers(&list, now)),
+            Command::Invalidate(hash, reply) => respond(reply, engine.invalidate(&hash)),
+            Command::Reconsider(hash, reply) => respond(reply, engine.reconsider(&hash)),
+            Command::Prefer(hash, reply) => respond(reply, engine.prefer(&hash)),
+            Command::Sync(reply) => respond(reply, engine.sync().map_err(SubmitError::from)),
+            #[cfg(test)]
+            Command::Panic => panic!("boo in the chain"),
+            #[cfg(test)]
+            Command::HasUnsynced(reply) => respond(reply, Ok(engine.has_unsynced())),
+            Command::Stop => return Ok(()),
+        }?;
     }
-}
-
-/// The result of waiting on the command queue.
-enum Next {
-    Command(Command),
-    /// The timeout expired.
-    Timeout,
-    /// All senders were dropped.
-    Closed,
 }
 
 /// A waker that unparks a thread.
@@ -250,23 +213,24 @@ struct Queue {
 }
 
 impl Queue {
-    fn next(&mut self, timeout: Option<Duration>) -> Next {
+    /// Returns `None` after the timeout. The loss of all senders counts as [`Command::Stop`].
+    fn next(&mut self, timeout: Option<Duration>) -> Option<Command> {
         let deadline = timeout.map(|timeout| Instant::now() + timeout);
         loop {
             if let Some(command) = self.taken.pop() {
-                return Next::Command(command);
+                return Some(command);
             }
             let mut context = Context::from_waker(&self.waker);
             match self
                 .receiver
                 .poll_recv_many(&mut context, &mut self.taken, QUEUE_CAPACITY)
             {
-                Poll::Ready(0) => return Next::Closed,
+                Poll::Ready(0) => return Some(Command::Stop),
                 Poll::Ready(_) => self.taken.reverse(),
                 Poll::Pending => match deadline.map(|at| at.checked_duration_since(Instant::now()))
                 {
                     Some(Some(left)) => thread::park_timeout(left),
-                    Some(None) => return Next::Timeout,
+                    Some(None) => return None,
                     None => thread::park(),
                 },
             }
@@ -274,13 +238,12 @@ impl Queue {
     }
 }
 
-/// Sends a response, ignoring a dropped receiver. Returns the message if the result is a storage
-/// error.
-fn respond<T>(reply: Reply<T>, result: Result<T, SubmitError>) -> Option<String> {
-    let failure = match &result {
-        Err(SubmitError::Storage(failure)) => Some(failure.clone()),
-        _ => None,
+/// Sends a response, ignoring a dropped receiver. Fails if the result is a storage error.
+fn respond<T>(reply: Reply<T>, result: Result<T, SubmitError>) -> Result<(), SubmitError> {
+    let outcome = match &result {
+        Err(failure @ SubmitError::Storage(_)) => Err(failure.clone()),
+        _ => Ok(()),
     };
     let _ = reply.send(result);
-    failure
+    outcome
 }

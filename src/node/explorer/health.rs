@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::StatusCode;
 
-use crate::network::{Diagnosis, NetworkHandle, SyncStage};
+use crate::http;
+use crate::network::{Diagnosis, NetworkHandle};
 
 use super::site::Site;
 
@@ -13,8 +14,8 @@ pub(super) async fn healthy() -> &'static str {
     "healthy\n"
 }
 
-pub(super) async fn ready(State(site): State<Arc<Site>>) -> (StatusCode, String) {
-    match why_not_ready(&site) {
+pub(super) async fn ready(State(site): State<Arc<Site>>, request: Request) -> (StatusCode, String) {
+    match why_not_ready(&site, http::is_local(&request)) {
         None => (StatusCode::OK, "ready\n".to_owned()),
         Some(reason) => (
             StatusCode::SERVICE_UNAVAILABLE,
@@ -24,14 +25,20 @@ pub(super) async fn ready(State(site): State<Arc<Site>>) -> (StatusCode, String)
 }
 
 /// Returns why the node is not ready (chain failure, syncing, stuck behind its peers or no peers),
-/// or `None` if it is ready.
-pub(super) fn why_not_ready(site: &Site) -> Option<String> {
+/// or `None` if it is ready. Only a viewer that `is_local` gets details with paths or addresses.
+pub(super) fn why_not_ready(site: &Site, is_local: bool) -> Option<String> {
     if let Some(failure) = &*site.context.chain.failure().borrow() {
-        return Some(format!("the chain has failed: {failure}"));
+        let detail = if is_local {
+            failure
+        } else {
+            "see the node's log"
+        };
+        return Some(format!("the chain has failed: {detail}"));
     }
     let status = site.network()?;
     let diagnosis = site.config.network.as_ref().map(NetworkHandle::diagnosis);
-    let diagnosis = diagnosis.unwrap_or_default();
+    let mut diagnosis = diagnosis.unwrap_or_default();
+    diagnosis.alone.take_if(|_| !is_local);
     if let Some(reason) = peer_problem(&diagnosis, site.config.expects_peers && status.peers == 0) {
         return Some(reason);
     }
@@ -39,9 +46,8 @@ pub(super) fn why_not_ready(site: &Site) -> Option<String> {
     let Some(network) = &site.config.network else {
         return status.sync.is_behind().then(|| "syncing".to_owned());
     };
-    // A miner that withholds its blocks must not take the node out of service.
     let progress = network.sync_progress(site.reader());
-    (progress.is_behind() && progress.state != SyncStage::Stalled).then(|| progress.to_string())
+    progress.is_behind().then(|| progress.to_string())
 }
 
 /// Names the cause if the node cannot follow its peers, or `lacks_peers` that it should have.

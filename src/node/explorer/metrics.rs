@@ -143,7 +143,7 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
     page.gauge(
         "quarry_ready",
         "1 if the node is ready (as reported by /ready), otherwise 0.",
-        u8::from(why_not_ready(&site).is_none()),
+        u8::from(why_not_ready(&site, false).is_none()),
     );
     page.gauge(
         "quarry_runtime_tasks",

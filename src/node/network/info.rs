@@ -73,8 +73,6 @@ pub struct Diagnosis {
     /// Whether every configured peer has turned out to be this node, or in a pod a service name
     /// without addresses, so that none is to be awaited.
     pub(crate) has_only_itself: bool,
-    /// Whether a manual or LAN peer seems to be running, but has not reported its chain yet.
-    pub(crate) is_meeting_peers: bool,
 }
 
 /// The current network state, for the status line and health checks.
@@ -121,9 +119,6 @@ pub(crate) struct Counters {
     pub(crate) poll_discoveries: AtomicU64,
     /// Additions to a peer's misbehavior score.
     pub(crate) penalties: AtomicU64,
-    /// Chain snapshots that sync has taken apart from those of its validation tasks.
-    #[cfg(test)]
-    pub(crate) snapshots: AtomicU64,
 }
 
 /// A peer in the address book.

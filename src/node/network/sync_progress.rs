@@ -1,5 +1,5 @@
-//! How far the node is behind the network. The miner, the wallet commands, `/ready`, RPC, the log and
-//! the terminal all take that from here.
+//! Whether the node is behind: it is while a peer delivers a chain that is far ahead. The miner, the
+//! wallet, the chain's batching, `/ready`, RPC, the log and the commands all take that from here.
 
 use std::fmt::{self, Display};
 
@@ -7,7 +7,8 @@ use quarry_core::primitives::{BlockHeader, Work};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::sync::{IBD_THRESHOLD, PeerChains};
+use super::NetworkHandle;
+use super::sync::{BetterChain, IBD_THRESHOLD, PeerChains};
 use crate::chain::ChainReader;
 
 /// Why the node is behind, if it is.
@@ -32,100 +33,75 @@ pub struct SyncProgress {
     pub height: u32,
     /// The height of that chain.
     pub target: u32,
-}
-
-/// The end of a chain.
-#[derive(Debug, Clone, Copy)]
-struct ChainEnd {
-    height: u32,
-    work: Work,
-    /// The work of its last block, or 0 if that is unknown.
-    last: f64,
-}
-
-impl ChainEnd {
-    fn new(height: u32, work: Work, header: Option<&BlockHeader>) -> Self {
-        let target = header.and_then(|header| header.bits.to_target().ok());
-        Self {
-            height,
-            work,
-            last: target.map_or(0.0, |target| target.work().to_f64()),
-        }
-    }
-
-    /// Whether this chain has more work than `tip`, by more than a few blocks in transit explain.
-    /// The harder of the two last blocks is the unit, because one may have an emergency target.
-    fn is_far_ahead_of(self, tip: Self) -> bool {
-        let blocks = self.work.saturating_sub(tip.work).to_f64() / self.last.max(tip.last);
-        self.work > tip.work
-            && (blocks > IBD_THRESHOLD.into()
-                || self.height.saturating_sub(tip.height) > IBD_THRESHOLD)
-    }
+    /// Whether the node still waits for its peers after its start.
+    #[serde(default)]
+    pub connecting: bool,
+    /// Whether the node goes on without a chain that is far ahead, because no peer delivers it.
+    #[serde(default)]
+    pub undelivered: bool,
 }
 
 impl SyncProgress {
-    /// The progress of a chain without a network.
-    pub(crate) fn offline(reader: &ChainReader) -> Self {
-        Self::of(reader, PeerChains::default(), Work::ZERO)
+    /// The progress of a chain that may have no network.
+    pub(crate) fn with(network: Option<&NetworkHandle>, reader: &ChainReader) -> Self {
+        let offline = || Self::of(reader, PeerChains::default(), Work::ZERO);
+        network.map_or_else(offline, |it| it.sync_progress(reader))
     }
 
     pub(super) fn of(reader: &ChainReader, peers: PeerChains, minimum: Work) -> Self {
         // The tip is read last, so that a burst of new blocks does not look like a lag.
         let (best, tip) = (reader.best_header(), reader.tip());
-        let tip = ChainEnd::new(tip.height, tip.chainwork, Some(&tip.header));
-        let best = ChainEnd::new(best.height, best.chainwork, Some(&best.header));
-        let download = peers.download.and_then(|(goal, height)| {
-            let goal = reader.header_info(&goal)?;
-            Some((
-                ChainEnd::new(goal.height, goal.chainwork, Some(&goal.header)),
-                height,
-            ))
-        });
-        let claim = peers
-            .claim
-            .map(|claim| ChainEnd::new(claim.best_height, claim.work, None));
-        Self::decide(tip, best, download, claim, minimum)
-    }
-
-    fn decide(
-        tip: ChainEnd,
-        best: ChainEnd,
-        download: Option<(ChainEnd, u32)>,
-        claim: Option<ChainEnd>,
-        minimum: Work,
-    ) -> Self {
-        let claim = claim.filter(|claim| claim.is_far_ahead_of(tip));
-        let (state, height, known) = match download {
-            Some((goal, height)) if goal.is_far_ahead_of(tip) => {
-                (SyncStage::Downloading, height, goal)
-            }
-            _ if tip.work < minimum => (SyncStage::BelowMinimumWork, tip.height, best),
-            _ if best.is_far_ahead_of(tip) => (SyncStage::Stalled, tip.height, best),
-            _ if claim.is_some() => (SyncStage::Claimed, tip.height, tip),
-            _ => (SyncStage::Synced, tip.height, best),
+        // The harder of the two last blocks is the unit, because one may have an emergency target.
+        let work_of = |it: &BlockHeader| it.bits.to_target().map_or(0.0, |it| it.work().to_f64());
+        let margin = f64::from(IBD_THRESHOLD) * work_of(&best.header).max(work_of(&tip.header));
+        let is_far = |work: Work, blocks: u32| {
+            let lead = work.saturating_sub(tip.chainwork).to_f64();
+            lead > margin || lead > 0.0 && blocks > IBD_THRESHOLD
         };
-        let target = claim
-            .filter(|claim| claim.work > known.work)
-            .unwrap_or(known)
-            .height;
+        let is_ahead =
+            |it: &BetterChain| is_far(it.end.work, it.end.best_height.saturating_sub(it.height));
+        let knows_better = is_far(best.chainwork, best.height.saturating_sub(tip.height));
+        let is_unfinished = || reader.ancestor(&best.hash, tip.height) == Some(tip.hash);
+        let claim = peers.claim.filter(is_ahead);
+        let (state, height) = match (peers.download.filter(is_ahead), claim) {
+            (Some(chain), _) => (SyncStage::Downloading, chain.height),
+            (None, Some(chain)) => (SyncStage::Claimed, chain.height),
+            _ if tip.chainwork < minimum => (SyncStage::BelowMinimumWork, tip.height),
+            _ if knows_better && !peers.has_other_chain && is_unfinished() => {
+                (SyncStage::Stalled, tip.height)
+            }
+            _ => (SyncStage::Synced, tip.height),
+        };
+        let undelivered = knows_better && state == SyncStage::Synced;
+        let known = if state == SyncStage::Synced {
+            tip.height
+        } else {
+            best.height
+        };
         Self {
             state,
             height,
-            target,
+            target: claim
+                .or(peers.download)
+                .map_or(known, |it| it.end.best_height),
+            connecting: peers.is_connecting,
+            undelivered,
         }
     }
 
-    /// Whether a better chain may exist, so that what the node reports is partial.
+    /// Whether what the node reports is partial.
     pub fn is_behind(self) -> bool {
         self.state != SyncStage::Synced
     }
 
-    /// Whether a block on our tip would be stale. Neither a claim nor withheld blocks stop the chain.
-    pub const fn pauses_mining(self) -> bool {
-        matches!(
-            self.state,
-            SyncStage::Downloading | SyncStage::BelowMinimumWork
-        )
+    /// Whether a peer is delivering a chain that is far ahead.
+    pub const fn is_syncing(self) -> bool {
+        matches!(self.state, SyncStage::Claimed | SyncStage::Downloading)
+    }
+
+    /// Whether the miners wait. In a stall they do not, because their next block ends it.
+    pub fn pauses_mining(self) -> bool {
+        self.is_behind() && self.state != SyncStage::Stalled
     }
 
     /// The share of the blocks that the node has, or 0 if that is unknown.
@@ -141,6 +117,11 @@ impl SyncProgress {
 impl Display for SyncProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.state {
+            SyncStage::Synced if self.undelivered => {
+                return f.write_str(
+                    "synced, but a chain with more work exists, which no peer delivers",
+                );
+            }
             SyncStage::Synced => return f.write_str("synced"),
             SyncStage::Claimed => "syncing headers",
             SyncStage::Downloading => "syncing blocks",
@@ -158,52 +139,97 @@ impl Display for SyncProgress {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::chain::testing::TestChain;
+    use crate::network::sync::PeerStatus;
 
-    /// A chain of `height` blocks that each have the work `each`.
-    fn chain(height: u32, each: u32) -> ChainEnd {
-        ChainEnd {
+    /// A chain of 20 blocks. Each of them, and the genesis block, has the work 2.
+    fn chain() -> TestChain {
+        let chain = TestChain::new();
+        chain.extend(20);
+        chain
+    }
+
+    fn better(height: u32, best_height: u32, work: u32) -> Option<BetterChain> {
+        let end = PeerStatus {
+            best_hash: Default::default(),
+            best_height,
+            work: format!("{work:x}").parse().unwrap(),
+        };
+        Some(BetterChain {
+            end,
             height,
-            work: format!("{:x}", height * each).parse().unwrap(),
-            last: each.into(),
+            replaced: 0,
+        })
+    }
+
+    #[test]
+    fn node_is_behind_while_many_blocks_or_much_work_are_being_delivered() {
+        let chain = chain();
+        for (better, is_behind) in [
+            (better(20, 26, 54), false),
+            (better(20, 27, 56), true),
+            (better(10, 12, 900), true),
+            (better(0, 21, 44), true),
+            (better(0, 900, 42), false),
+        ] {
+            for (download, claim) in [(better, None), (None, better)] {
+                let peers = PeerChains {
+                    download,
+                    claim,
+                    ..PeerChains::default()
+                };
+                let progress = SyncProgress::of(chain.reader(), peers, Work::ZERO);
+                assert_eq!(
+                    [progress.is_behind(), progress.pauses_mining()],
+                    [is_behind; 2],
+                    "{peers:?}"
+                );
+            }
         }
     }
 
     #[test]
-    fn work_decides_whether_a_download_pauses_mining() {
-        let pauses = |goal| {
-            SyncProgress::decide(chain(2_500, 2), goal, Some((goal, 9)), None, Work::ZERO)
-                .pauses_mining()
-        };
-        assert!(pauses(chain(2_000, 30)) && pauses(chain(2_507, 2)));
-        assert!(!pauses(chain(2_506, 2)) && !pauses(chain(4_000, 1)));
-    }
-
-    #[test]
     fn progress_counts_up_to_the_claim_and_not_the_headers_so_far() {
-        let (goal, claim) = (chain(2_000, 2), Some(chain(30_000, 2)));
-        let progress = SyncProgress::decide(
-            chain(1_500, 2),
-            goal,
-            Some((goal, 1_500)),
-            claim,
-            Work::ZERO,
-        );
-        assert_eq!(progress.to_string(), "syncing blocks, 1500 of 30000 (5 %)");
-        assert!(progress.pauses_mining());
+        let peers = PeerChains {
+            download: better(20, 100, 202),
+            claim: better(20, 400, 802),
+            ..PeerChains::default()
+        };
+        let progress = SyncProgress::of(chain().reader(), peers, Work::ZERO);
+        assert_eq!(progress.to_string(), "syncing blocks, 20 of 400 (5 %)");
     }
 
     #[test]
-    fn minimum_work_pauses_mining_but_claims_and_withheld_blocks_do_not() {
-        let (tip, far) = (chain(10, 2), chain(99, 2));
-        for (best, claim, minimum, state, pauses) in [
-            (tip, None, tip.work, SyncStage::Synced, false),
-            (tip, Some(far), tip.work, SyncStage::Claimed, false),
-            (far, None, tip.work, SyncStage::Stalled, false),
-            (tip, None, far.work, SyncStage::BelowMinimumWork, true),
-            (far, None, far.work, SyncStage::BelowMinimumWork, true),
-        ] {
-            let progress = SyncProgress::decide(tip, best, None, claim, minimum);
-            assert_eq!((progress.state, progress.pauses_mining()), (state, pauses));
+    fn minimum_work_pauses_mining() {
+        let chain = chain();
+        let with = |work: &str| {
+            SyncProgress::of(chain.reader(), PeerChains::default(), work.parse().unwrap())
+        };
+        assert!(with("2b").pauses_mining() && !with("2a").is_behind());
+    }
+
+    #[test]
+    fn stall_ends_with_a_peer_or_a_block_on_another_chain() {
+        let chain = TestChain::new();
+        let headers = TestChain::new()
+            .extend(20)
+            .iter()
+            .map(|it| it.header)
+            .collect();
+        chain.handle().submit_headers_blocking(headers).unwrap();
+        let stalled = SyncProgress::with(None, chain.reader());
+        assert!(stalled.state == SyncStage::Stalled && !stalled.pauses_mining());
+        let peers = PeerChains {
+            has_other_chain: true,
+            ..PeerChains::default()
+        };
+        let with_peer = SyncProgress::of(chain.reader(), peers, Work::ZERO);
+        chain
+            .submit(&chain.block_on(chain.reader().tip().hash, Vec::new(), 77))
+            .unwrap();
+        for progress in [with_peer, SyncProgress::with(None, chain.reader())] {
+            assert!(!progress.is_behind() && progress.undelivered);
+            assert_eq!(progress.height, progress.target);
         }
     }
 }

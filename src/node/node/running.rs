@@ -385,7 +385,7 @@ mod tests {
     use super::super::config::{Config, StratumSettings};
     use super::super::datadir::DataDir;
     use super::super::datadir::offline::OfflineChain;
-    use super::super::mining::{ExpectedPeers, StopOnDrop, gate};
+    use super::super::mining::{StopOnDrop, gate};
     use super::super::start::start;
     use super::*;
 
@@ -445,20 +445,8 @@ mod tests {
             let node = start_on_loopback(&DataDir::new(tmp.path())).await;
             let miner = StopOnDrop(node.parts.miner.clone());
             let network = node.parts.network.clone();
-            let expected = ExpectedPeers {
-                configured: false,
-                mdns: false,
-                has_chain: false,
-            };
             let chain = node.parts.chain.reader().clone();
-            drop(gate(
-                miner,
-                None,
-                network,
-                chain,
-                expected,
-                node.stop_token(),
-            ));
+            drop(gate(miner, None, network, chain, node.stop_token()));
             let error = run_until_failure(node).await;
             let NodeError::Task { task, reason } = &error else {
                 panic!("{error}");

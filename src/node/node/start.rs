@@ -26,7 +26,7 @@ use super::event_logger::{self, NOTICE_CAPACITY, Notice};
 use super::fd_limit::{FdLimit, TooFewFiles};
 use super::funding;
 use super::handover::{Adjustable, Handover, Presence};
-use super::mining::{self, ExpectedPeers};
+use super::mining;
 use super::mock_time;
 use super::running::{Parts, Published, RunningNode};
 use super::servers::Servers;
@@ -199,7 +199,9 @@ impl Starting<'_> {
         let miner = self.start_miner(&adjustable, &mempool)?;
         let stop_miner = mining::StopOnDrop(miner.clone());
         let stratum = self.start_stratum(&servers, &mempool)?;
-        self.start_mining_gate(stop_miner, stratum.clone(), network.clone());
+        let (chain, cancel) = (self.chain.reader().clone(), self.cancel.clone());
+        let gate = mining::gate(stop_miner, stratum.clone(), network.clone(), chain, cancel);
+        self.tasks.spawn("mining gate", gate);
 
         let components = Components {
             mempool,
@@ -404,29 +406,6 @@ impl Starting<'_> {
         // `mining::gate` enables it together with the CPU miner.
         stratum.set_enabled(false);
         Ok(Some(stratum))
-    }
-
-    /// Starts the task that enables mining whenever the node is synced.
-    fn start_mining_gate(
-        &mut self,
-        miner: mining::StopOnDrop,
-        stratum: Option<StratumHandle>,
-        network: NetworkHandle,
-    ) {
-        let expected = ExpectedPeers {
-            configured: self.config.expects_peers(),
-            mdns: self.config.mdns,
-            has_chain: self.chain.reader().tip().height > 0,
-        };
-        let gate = mining::gate(
-            miner,
-            stratum,
-            network,
-            self.chain.reader().clone(),
-            expected,
-            self.cancel.clone(),
-        );
-        self.tasks.spawn("mining gate", gate);
     }
 
     async fn open_wallets(&mut self, adjustable: Adjustable) -> Result<WalletService, StartError> {

@@ -15,7 +15,7 @@ use super::server::active_calls::ActiveCalls;
 use crate::chain::{ChainHandle, ChainReader, Clock, SettableClock};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, StratumHandle};
-use crate::network::NetworkHandle;
+use crate::network::{NetworkHandle, SyncProgress};
 use crate::wallet_service::{WalletContext, WalletService};
 
 /// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
@@ -90,7 +90,12 @@ impl RpcContext {
 
     /// The subset of the services that wallets use.
     pub(crate) fn wallet_context(&self) -> WalletContext {
+        let network = self.network.clone();
         WalletContext {
+            lacks_blocks: Arc::new(move |chain| {
+                let sync = SyncProgress::with(network.as_ref(), chain);
+                sync.is_behind() || sync.connecting || sync.undelivered || sync.height < sync.target
+            }),
             chain: self.chain.clone(),
             mempool: self.mempool.clone(),
             data_dir: self.wallet.data_dir().to_owned(),

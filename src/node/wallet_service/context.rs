@@ -1,6 +1,7 @@
 //! The node services that wallets use.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use quarry_core::consensus::{ChainSpec, Retarget};
 use quarry_core::primitives::PubkeyHash;
@@ -15,6 +16,8 @@ use crate::mempool::MempoolHandle;
 pub struct WalletContext {
     pub chain: ChainHandle,
     pub mempool: MempoolHandle,
+    /// Whether the network may have blocks that the chain lacks.
+    pub(crate) lacks_blocks: Arc<dyn Fn(&ChainReader) -> bool + Send + Sync>,
     /// Holds the wallets and their indexes.
     pub(crate) data_dir: PathBuf,
     /// Source of Unix time for wallet records.

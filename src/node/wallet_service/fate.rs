@@ -108,9 +108,8 @@ impl Fate {
 
 /// Whether the wallet has seen all known blocks, and the last one is not older than `time`.
 fn has_passed(context: &WalletContext, open: &OpenWallet<'_>, time: u64) -> bool {
-    let (best, tip) = (context.reader().best_header(), context.reader().tip());
-    best.chainwork <= tip.chainwork
-        && tip.height <= open.tx_store.tip().1
+    !(context.lacks_blocks)(context.reader())
+        && context.reader().tip().height <= open.tx_store.tip().1
         && tip_time(context, open) >= time
 }
 

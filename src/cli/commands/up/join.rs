@@ -3,11 +3,11 @@
 //! The network becomes the default through `network.toml`. The peer and the network key go to a
 //! configuration file in the network's directory. Nothing is written until every check has passed.
 
-use std::io;
-use std::path::{self, Path};
+use std::path::{self, Path, PathBuf};
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::{Readers, write_atomic};
+use quarry_core::os::pod::is_pod;
 use quarry_node::network::{
     FetchError, Invitation, check_network_key, fetch_spec, fetch_spec_on_lan,
 };
@@ -32,18 +32,17 @@ pub(in crate::cli::commands) fn join(
         .as_ref()
         .and_then(|spec| remembered(&datadir.network(spec)).ok())
         .unwrap_or_default();
-    let key = context
-        .settings
-        .network_key_file
-        .as_deref()
-        .map(path::absolute);
-    let key = key.transpose().or_bad("--network-key-file")?;
+    let key = given_key(context)?;
     let is_repeated =
         before.peer == Some(vec![invitation.address()]) && before.network_key_file == key;
+    // Only the inviter can show that a private network has been opened.
+    let is_regtest = invitation.chain_id == ChainSpec::regtest().chain_id();
+    let may_use_lan = !context.settings.no_mdns.unwrap_or(is_regtest)
+        && (key.is_some() || before.network_key_file.is_none());
     let spec = match known {
         // A service that always passes the flag must also start while that node is down.
         Some(spec) if is_repeated => spec,
-        known => fetch(context, invitation, key.as_deref(), known)?,
+        known => fetch(context, invitation, key.as_deref(), known, may_use_lan)?,
     };
     if spec != context.spec {
         default_network::replace(context, &spec)?;
@@ -52,9 +51,11 @@ pub(in crate::cli::commands) fn join(
             default_network::describe(context, &spec)
         ));
     }
-    let network = datadir.network(&spec);
-    remember(&network, invitation, key.as_deref())
-        .or_fail_to(format!("write to {}", network.path().display()))?;
+    remember(
+        &datadir.network(&spec),
+        &[invitation.address()],
+        key.as_deref(),
+    )?;
     Ok(spec)
 }
 
@@ -73,6 +74,7 @@ pub(super) fn with_remembered(
     if let (None, Some(key)) = (&settings.network_key_file, joined.network_key_file) {
         let file = network.path().join(JOINED_FILE);
         check_network_key(&key).or_fail_to(format!("use the key named in {}", file.display()))?;
+        tracing::info!(file = %file.display(), "the network is private until its key is removed from this file");
         settings.network_key_file = Some(key);
     }
     Ok(settings)
@@ -92,19 +94,37 @@ fn remembered(network: &NetworkDir) -> CliResult<NodeSettings> {
     }
 }
 
-fn remember(network: &NetworkDir, invitation: &Invitation, key: Option<&Path>) -> io::Result<()> {
+fn given_key(context: &Context) -> CliResult<Option<PathBuf>> {
+    let key = context
+        .settings
+        .network_key_file
+        .as_ref()
+        .map(path::absolute);
+    key.transpose().or_bad("--network-key-file")
+}
+
+/// Remembers the key with which a node has started, so that a plain `up` does not open its network.
+/// A pod has all its settings at every start, so there a missing key is deliberate.
+pub(super) fn remember_key(context: &Context) -> CliResult {
+    let (before, key) = (remembered(&context.network())?, given_key(context)?);
+    if key.is_none() || key == before.network_key_file || is_pod() || context.is_ephemeral() {
+        return Ok(());
+    }
+    let peers = before.peer.unwrap_or_default();
+    remember(&context.network(), &peers, key.as_deref())
+}
+
+fn remember(network: &NetworkDir, peers: &[String], key: Option<&Path>) -> CliResult {
     let mut table = toml::Table::new();
-    table.insert("peer".into(), invitation.address().into());
+    table.insert("peer".into(), peers.to_vec().into());
     if let Some(key) = key {
         table.insert("network-key-file".into(), key.display().to_string().into());
     }
-    let text = format!("# Written by `quarry up --join`. Delete a line to forget it.\n{table}");
-    network.create()?;
-    write_atomic(
-        &network.path().join(JOINED_FILE),
-        text.as_bytes(),
-        Readers::AsUsual,
-    )
+    let text = format!("# Written by `quarry up`. Delete a line to forget it.\n{table}");
+    let file = network.path().join(JOINED_FILE);
+    let write = |()| write_atomic(&file, text.as_bytes(), Readers::AsUsual);
+    let written = network.create().and_then(write);
+    written.or_fail_to(format!("write to {}", network.path().display()))
 }
 
 /// Fails if later commands would not reach the joined network, or would lose a running node.
@@ -125,6 +145,7 @@ fn fetch(
     invitation: &Invitation,
     key: Option<&Path>,
     known: Option<ChainSpec>,
+    may_use_lan: bool,
 ) -> CliResult<ChainSpec> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -138,8 +159,7 @@ fn fetch(
         ),
         (Err(error), _) => error.to_string(),
     };
-    let is_regtest = invitation.chain_id == ChainSpec::regtest().chain_id();
-    if !context.settings.no_mdns.unwrap_or(is_regtest)
+    if may_use_lan
         && let Some(spec) = runtime.block_on(fetch_spec_on_lan(&invitation.chain_id, key))
     {
         context.out.note(format_args!(

@@ -326,6 +326,7 @@ async fn run_node(
     let watch = view.watch_activity(payout, screen.is_some());
     let show = async {
         if !report.is_announced {
+            join::remember_key(context).inspect_err(|_| stop.cancel())?;
             if config.upnp {
                 if let Some(screen) = &screen {
                     screen.line("Waiting for the router to forward the port…");

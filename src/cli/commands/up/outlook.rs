@@ -6,7 +6,7 @@ use std::time::Duration;
 use quarry_core::consensus::{ChainSpec, Retarget};
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
-use quarry_node::network::{SyncProgress, SyncStage};
+use quarry_node::network::SyncProgress;
 use quarry_node::node::{NodeStatus, NodeView};
 
 /// The time over which the speed of a sync is measured.
@@ -64,7 +64,7 @@ impl Outlook {
     }
 
     fn sync_line(&mut self, progress: SyncProgress, now: Duration, width: usize) -> String {
-        if !matches!(progress.state, SyncStage::Claimed | SyncStage::Downloading) {
+        if !progress.is_syncing() {
             return progress.to_string();
         }
         let text = match self.seconds_left(progress, now) {
@@ -112,6 +112,8 @@ fn slow_interval(mut intervals: Vec<u32>, tip_age: u64, spacing: u64) -> Option<
 
 #[cfg(test)]
 mod tests {
+    use quarry_node::network::SyncStage;
+
     use super::*;
 
     #[test]
@@ -122,6 +124,8 @@ mod tests {
                 state: SyncStage::Downloading,
                 height,
                 target: 1_000,
+                connecting: false,
+                undelivered: false,
             };
             outlook.sync_line(progress, Duration::from_secs(second), 50)
         };

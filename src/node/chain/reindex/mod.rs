@@ -170,7 +170,7 @@ pub(super) fn rebuild(
     let known = SourceIndex::read(source, &spec.genesis_block().header, blocks);
     // Do not reject previously accepted blocks because the system clock has since gone back.
     let now = unix_now().max(u64::from(known.latest_time));
-    let mut engine = Engine::open(target, Arc::clone(spec), EventLog::default(), false, now)?;
+    let mut engine = Engine::open(target, Arc::clone(spec), EventLog::default(), false)?;
     for headers in known.parents_first.chunks(HEADERS_PER_BATCH) {
         let headers: Vec<_> = headers
             .iter()

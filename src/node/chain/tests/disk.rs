@@ -125,9 +125,8 @@ fn many_restarts_leave_few_sst_files() {
 fn deferred_commits_are_fsynced_periodically_and_at_the_last_block() {
     let dir = tempfile::tempdir().unwrap();
     let spec = ChainSpec::regtest();
-    let now = u64::from(spec.genesis.time);
     let store = Store::open(dir.path(), &spec.chain_id(), &spec.to_toml()).unwrap();
-    let mut engine = Engine::open(store, spec.into(), EventLog::default(), true, now).unwrap();
+    let mut engine = Engine::open(store, spec.into(), EventLog::default(), true).unwrap();
     for _ in 0..2 {
         assert_eq!(engine.durability(1, false), Durability::Synced);
         for _ in 1..500 {
@@ -141,7 +140,7 @@ fn deferred_commits_are_fsynced_periodically_and_at_the_last_block() {
     assert_eq!(engine.durability(1, false), Durability::Buffered);
 }
 
-/// Connecting old blocks may defer the fsync, but reorgs and manual changes must be durable before
+/// A series of blocks may defer the fsync, but reorgs and manual changes must be durable before
 /// they are acknowledged.
 ///
 /// Covers scenario B21.
@@ -154,18 +153,18 @@ fn reorgs_and_manual_changes_are_fsynced_during_ibd() {
     let much_later = u64::from(blocks[2].header.time) + 1_000_000;
     let store = Store::open(dir.path(), &spec.chain_id(), &spec.to_toml()).unwrap();
     let log = EventLog::default();
-    let mut engine = Engine::open(store, Arc::clone(spec), log, true, much_later).unwrap();
+    let mut engine = Engine::open(store, Arc::clone(spec), log, true).unwrap();
     let connect = |engine: &mut Engine, blocks: &[Block]| {
         for block in blocks {
             let block = PreparedBlock::received(Arc::new(block.clone()));
-            engine.accept_block(block, much_later).unwrap();
+            engine.accept_block(block.defer_sync(), much_later).unwrap();
         }
     };
     connect(&mut engine, &blocks);
     assert!(engine.has_unsynced());
-    engine.invalidate(&blocks[1].hash(), much_later).unwrap();
+    engine.invalidate(&blocks[1].hash()).unwrap();
     assert!(!engine.has_unsynced(), "invalidation is fsynced");
-    engine.reconsider(&blocks[1].hash(), much_later).unwrap();
+    engine.reconsider(&blocks[1].hash()).unwrap();
     assert!(!engine.has_unsynced(), "reconsideration is fsynced");
     let more = source.extend(1);
     connect(&mut engine, &more);

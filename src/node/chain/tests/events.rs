@@ -1,7 +1,5 @@
 //! The announcement of new blocks in the event log.
 
-use std::sync::atomic::Ordering;
-
 use quarry_core::primitives::{COIN, OutPoint, Txid};
 
 use crate::chain::PreparedBlock;
@@ -28,14 +26,12 @@ fn each_valid_block_is_seen_once_before_it_becomes_the_tip() {
     for is_ibd in [true, false] {
         let chain = TestChain::new();
         let genesis = chain.reader().tip();
-        if !is_ibd {
-            chain
-                .clock
-                .store(genesis.header.time.into(), Ordering::Relaxed);
-        }
         let mut events = chain.handle().subscribe();
         let own = PreparedBlock::mined(chain.block_on(genesis.hash, Vec::new(), 0));
-        chain.handle().submit_prepared_blocking(own).unwrap();
+        futures::executor::block_on(chain.handle().send_prepared(own, is_ibd))
+            .unwrap()
+            .wait_blocking()
+            .unwrap();
         assert_eq!(unread(&mut events), ["mined 1", "tip 1"]);
 
         let rival = chain.block_on(genesis.hash, Vec::new(), 1);

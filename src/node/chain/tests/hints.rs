@@ -46,14 +46,9 @@ impl Source {
         }
     }
 
-    /// A new chain with the first `count` blocks. If `is_ibd`, it considers all blocks old and
-    /// connects them in segments.
-    fn follower(&self, count: usize, is_ibd: bool) -> TestChain {
+    /// A new chain with the first `count` blocks.
+    fn follower(&self, count: usize) -> TestChain {
         let chain = TestChain::new();
-        if !is_ibd {
-            let time = self.blocks.last().unwrap().header.time;
-            chain.clock.store(u64::from(time), Ordering::Relaxed);
-        }
         for block in &self.blocks[..count] {
             chain.submit(block).unwrap();
         }
@@ -63,11 +58,11 @@ impl Source {
     /// Offers all blocks to a new chain, each with the hints and source that `offer` returns for
     /// its index and correct hints. The chain must accept them and store the correct hints.
     fn assert_syncs(&self, is_ibd: bool, offer: impl Fn(usize, Vec<u8>) -> (Vec<u8>, HintSource)) {
-        let chain = self.follower(0, is_ibd);
+        let chain = self.follower(0);
         let mut results = Vec::new();
         for (at, block) in self.blocks.iter().enumerate() {
             let (hints, source) = offer(at, self.hints[at].clone());
-            results.push(send(&chain, block, &hints, &source));
+            results.push(send(&chain, is_ibd, block, &hints, &source));
         }
         for (height, result) in (1..).zip(results) {
             assert_eq!(result.wait_blocking(), Ok(BlockAccepted::NewTip { height }));
@@ -77,10 +72,17 @@ impl Source {
     }
 }
 
-fn send(chain: &TestChain, block: &Block, hints: &[u8], source: &HintSource) -> PendingBlockResult {
+/// If `is_ibd`, the chain connects the block in a segment.
+fn send(
+    chain: &TestChain,
+    is_ibd: bool,
+    block: &Block,
+    hints: &[u8],
+    source: &HintSource,
+) -> PendingBlockResult {
     let block = PreparedBlock::decode(chain.reader().spec(), block.to_bytes()).unwrap();
     let block = block.with_hints(hints, source);
-    chain.handle().send_block_blocking(block).unwrap()
+    futures::executor::block_on(chain.handle().send_prepared(block, is_ibd)).unwrap()
 }
 
 /// The hints that `chain` serves for each block, empty if there are none.
@@ -182,8 +184,8 @@ fn first_invalid_input_is_reported_whatever_the_hints() {
     let right = source.hints[at].clone();
     for hints in [right.clone(), corrupt(right), Vec::new(), vec![1]] {
         for is_ibd in [true, false] {
-            let chain = source.follower(at, is_ibd);
-            let result = send(&chain, &invalid, &hints, &HintSource::default());
+            let chain = source.follower(at);
+            let result = send(&chain, is_ibd, &invalid, &hints, &HintSource::default());
             let expected = SubmitError::Invalid(RuleError::BadSignature { index: 5 });
             assert_eq!(result.wait_blocking(), Err(expected));
             assert_eq!(tip(&chain), parent);
@@ -200,7 +202,7 @@ fn transactions_verified_by_the_mempool_keep_their_hints() {
     let at = source.blocks.len() - 1;
     let block = &source.blocks[at];
     for (known, inputs) in [(1..4, 0..4), (2..3, 1..3)] {
-        let chain = source.follower(at, false);
+        let chain = source.follower(at);
         let mempool = Running::over(&chain);
         let transactions = block.transactions[known].to_vec();
         let from = TxSource::Peer("a peer".into());
@@ -209,7 +211,7 @@ fn transactions_verified_by_the_mempool_keep_their_hints() {
         let mut offered = source.hints[at].clone();
         offered[inputs.start * Hint::LEN..inputs.end * Hint::LEN].fill(7);
         let peer = HintSource::default();
-        send(&chain, block, &offered, &peer)
+        send(&chain, false, block, &offered, &peer)
             .wait_blocking()
             .unwrap();
         assert!(!peer.has_failed(), "cached inputs are not verified again");
@@ -224,18 +226,20 @@ fn transactions_verified_by_the_mempool_keep_their_hints() {
 #[test]
 fn blocks_connected_by_a_reorg_get_their_hints() {
     let source = Source::new();
-    let chain = source.follower(FIRST_SPENDING, false);
+    let chain = source.follower(FIRST_SPENDING);
     let rest = &source.blocks[FIRST_SPENDING..];
     let stale = chain.block_on(tip(&chain), rest[0].transactions[1..].to_vec(), 1);
     chain.submit(&stale).unwrap();
     let peer = HintSource::default();
     let offered = &source.hints[FIRST_SPENDING..];
-    let side = send(&chain, &rest[0], &offered[0], &peer).wait_blocking();
+    let side = send(&chain, false, &rest[0], &offered[0], &peer).wait_blocking();
     assert_eq!(side, Ok(BlockAccepted::SideBranch { height: 3 }));
     let unverified = chain.reader().hints(&rest[0].hash()).unwrap();
     assert_eq!(unverified, None, "only verified hints are stored");
     for (block, hints) in rest.iter().zip(offered).skip(1) {
-        send(&chain, block, hints, &peer).wait_blocking().unwrap();
+        send(&chain, false, block, hints, &peer)
+            .wait_blocking()
+            .unwrap();
     }
     assert_eq!(tip(&chain), tip(&source.chain));
     assert!(!peer.has_failed());

@@ -7,18 +7,18 @@ use super::*;
 /// How blocks are submitted.
 #[derive(Clone, Copy, PartialEq)]
 enum Mode {
-    /// Recent blocks, each committed separately.
-    Recent,
-    /// Old blocks, waiting for each result before sending the next.
+    /// Each block on its own.
+    Single,
+    /// A series, waiting for each result before sending the next block.
     OneByOne,
-    /// Old blocks, all pipelined.
+    /// A series, all pipelined.
     Pipelined,
-    /// Old blocks, pipelined after their headers.
+    /// A series, pipelined after its headers.
     HeadersFirst,
 }
 
 const MODES: [Mode; 4] = [
-    Mode::Recent,
+    Mode::Single,
     Mode::OneByOne,
     Mode::Pipelined,
     Mode::HeadersFirst,
@@ -30,22 +30,21 @@ fn feed(
     blocks: &[Block],
     mode: Mode,
 ) -> Vec<Result<BlockAccepted, SubmitError>> {
-    if mode == Mode::Recent {
-        let time = blocks.last().unwrap().header.time;
-        chain.clock.store(u64::from(time), Ordering::Relaxed);
-    }
     if mode == Mode::HeadersFirst {
         let headers = blocks.iter().map(|block| block.header).collect();
         chain.handle().submit_headers_blocking(headers).unwrap();
     }
+    let send = |block: &Block| {
+        let block = PreparedBlock::decode(chain.reader().spec(), block.to_bytes()).unwrap();
+        chain.handle().send_block_blocking(block).unwrap()
+    };
     match mode {
-        Mode::Recent | Mode::OneByOne => blocks.iter().map(|block| chain.submit(block)).collect(),
+        Mode::Single => blocks.iter().map(|block| chain.submit(block)).collect(),
+        Mode::OneByOne => blocks
+            .iter()
+            .map(|block| send(block).wait_blocking())
+            .collect(),
         Mode::Pipelined | Mode::HeadersFirst => {
-            let spec = chain.reader().spec();
-            let send = |block: &Block| {
-                let block = PreparedBlock::decode(spec, block.to_bytes()).unwrap();
-                chain.handle().send_block_blocking(block).unwrap()
-            };
             let results: Vec<_> = blocks.iter().map(send).collect();
             results
                 .into_iter()
@@ -237,7 +236,7 @@ fn reorg_gives_same_state_with_and_without_batching() {
     let mut all = blocks.clone();
     all.extend(branch(&source, blocks[0].hash(), 12, 5));
     let mut states = Vec::new();
-    for mode in [Mode::Recent, Mode::OneByOne, Mode::Pipelined] {
+    for mode in [Mode::Single, Mode::OneByOne, Mode::Pipelined] {
         let chain = TestChain::new();
         let results = feed(&chain, &all, mode);
         assert!(results.iter().all(Result::is_ok), "{results:?}");

@@ -185,7 +185,7 @@ fn crash_after_invalidation_leaves_no_candidate_with_missing_body() {
     let dir = tempfile::tempdir().unwrap();
     let open = || {
         let store = Store::open(dir.path(), &spec.chain_id(), &spec.to_toml()).unwrap();
-        Engine::open(store, Arc::clone(spec), EventLog::default(), false, now).unwrap()
+        Engine::open(store, Arc::clone(spec), EventLog::default(), false).unwrap()
     };
     let received = |block: &Block| PreparedBlock::received(Arc::new(block.clone()));
     let mut engine = open();
@@ -204,14 +204,12 @@ fn crash_after_invalidation_leaves_no_candidate_with_missing_body() {
         changed,
         defer_sync: false,
     };
-    engine
-        .step(&mut TipChange::new(Some(&pending)), now)
-        .unwrap();
+    engine.step(&mut TipChange::new(Some(&pending))).unwrap();
     assert!(engine.shared().block_index().is_invalid(&b2.hash()));
     drop(engine);
 
     let mut engine = open();
-    engine.reconsider(&b2.hash(), now).unwrap();
+    engine.reconsider(&b2.hash()).unwrap();
     assert_eq!(engine.stats.height, 0, "the body of b1 is not stored");
     let accepted = engine.accept_block(received(&b1), now);
     assert_eq!(accepted, Ok(BlockAccepted::NewTip { height: 1 }));

@@ -321,7 +321,7 @@ fn crash_between_batches_recovers_old_or_new_chain() {
         let dir = tempfile::tempdir().unwrap();
         let open = || {
             let store = Store::open(dir.path(), &spec.chain_id(), &spec.to_toml()).unwrap();
-            Engine::open(store, Arc::clone(spec), EventLog::default(), false, now).unwrap()
+            Engine::open(store, Arc::clone(spec), EventLog::default(), false).unwrap()
         };
         let mut engine = open();
         for block in a.iter().chain(&b) {
@@ -332,7 +332,7 @@ fn crash_between_batches_recovers_old_or_new_chain() {
         engine.shared().block_index_mut().mark_invalid(&marked);
         let pending = PendingWrite::of_records(vec![marked]);
         let mut change = TipChange::new(Some(&pending));
-        let is_over = (0..steps).any(|_| !engine.step(&mut change, now).unwrap());
+        let is_over = (0..steps).any(|_| !engine.step(&mut change).unwrap());
         drop(engine);
         let engine = open();
         let is_marked = engine.shared().block_index().is_invalid(&marked);

@@ -17,7 +17,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use axum::extract::{Query, State};
+use axum::extract::{Query, Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
@@ -66,13 +66,15 @@ impl FromStr for EventId {
 struct Subscriber {
     site: Arc<Site>,
     events: EventReader,
+    /// Other clients get no addresses of peers.
+    is_local: bool,
     _permit: OwnedSemaphorePermit,
 }
 
 pub(super) async fn events(
     State(site): State<Arc<Site>>,
     Query(query): Query<ResumeQuery>,
-    headers: HeaderMap,
+    request: Request,
 ) -> Response {
     let Ok(permit) = Arc::clone(&site.subscribers).try_acquire_owned() else {
         return (
@@ -81,7 +83,7 @@ pub(super) async fn events(
         )
             .into_response();
     };
-    let resume_at = match resume_at(&query, &headers) {
+    let resume_at = match resume_at(&query, request.headers()) {
         Ok(resume_at) => resume_at,
         Err(_) => {
             let message = "Last-Event-ID and from must be <run>-<number>\n";
@@ -106,6 +108,7 @@ pub(super) async fn events(
     let subscriber = Subscriber {
         site,
         events,
+        is_local: crate::http::is_local(&request),
         _permit: permit,
     };
     Sse::new(stream::iter(first).chain(stream::unfold(subscriber, next)))
@@ -134,7 +137,13 @@ async fn next(mut subscriber: Subscriber) -> Option<(Result<Message, Infallible>
     let message = match entry {
         Ok((number, entry)) => {
             let id = event_id(&subscriber.site, number.into());
-            with_record(Message::default().id(id), &describe_entry(&entry))
+            let mut record = describe_entry(&entry);
+            if let StreamEvent::PeerConnected { address, .. } = &mut record.event
+                && !subscriber.is_local
+            {
+                address.clear();
+            }
+            with_record(Message::default().id(id), &record)
         }
         Err(Lagged { missed }) => gap(Some(missed)),
     };

@@ -40,13 +40,8 @@ pub(super) async fn home(
         };
         let body = html! {
             h1.visually-hidden { "Overview" }
-            // The failure can quote paths, which are not for other machines.
-            @if !is_local && site.context.chain.failure().borrow().is_some() {
-                p.notice #not-ready { "Not ready: the chain has failed; see the node's log" }
-            } @else if let Some(reason) = why_not_ready(site) {
-                // The details can quote a peer's address.
-                @let summary = reason.split(": ").next().filter(|_| !is_local);
-                p.notice #not-ready { "Not ready: " (summary.unwrap_or(&reason)) }
+            @if let Some(reason) = why_not_ready(site, is_local) {
+                p.notice #not-ready { "Not ready: " (reason) }
             }
             (tiles(site, &tip))
             (card("block-tree", "Block tree", block_tree(reader)))

@@ -470,6 +470,28 @@ fn follow(site: &Site, path: &str, headers: &str, until: &str) -> Vec<String> {
 }
 
 #[test]
+fn only_local_clients_get_the_address_of_a_peer() {
+    let site = Site::new();
+    let event = crate::events::PeerEvent::Connected {
+        peer: "p".into(),
+        address: "/ip4/192.0.2.9".into(),
+        inbound: true,
+    };
+    site.chain
+        .handle()
+        .events()
+        .publish(crate::events::Event::Peer(event));
+    site.chain.extend(1);
+    for (header, address) in [("", "/ip4/192.0.2.9"), ("Via: proxy\r\n", "")] {
+        let lines = follow(&site, "/events?from=0", header, "tip").concat();
+        assert!(
+            lines.contains(&format!(r#""address":"{address}""#)),
+            "{lines}"
+        );
+    }
+}
+
+#[test]
 fn events_are_numbered_and_can_be_resumed() {
     let site = Site::new();
     let first = site.chain.extend(1)[0].hash().to_string();

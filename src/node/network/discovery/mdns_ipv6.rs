@@ -9,6 +9,7 @@ use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use hickory_proto::op::{Message, MessageType, OpCode, Query};
 use hickory_proto::rr::rdata::{PTR, TXT};
@@ -39,6 +40,9 @@ pub(crate) struct MdnsIpv6 {
     /// Opened before a query if it is missing, because an interface may have appeared.
     socket: Option<UdpSocket>,
     queries: Interval,
+    /// RFC 6762, section 6, allows one response per second. Queries in between share the next one.
+    responses: Interval,
+    is_queried: bool,
     /// When each address was last announced.
     seen: HashMap<(PeerId, Multiaddr), Instant>,
 }
@@ -80,13 +84,18 @@ fn announced_peers(response: &Message) -> impl Iterator<Item = (PeerId, Multiadd
 impl MdnsIpv6 {
     /// Must be called inside a tokio runtime.
     pub(crate) fn new(local: PeerId) -> Self {
-        let mut queries = interval(MDNS_QUERY);
-        queries.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let [queries, responses] = [MDNS_QUERY, Duration::from_secs(1)].map(|period| {
+            let mut ticks = interval(period);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            ticks
+        });
         Self {
             local,
             listening: Vec::new(),
             socket: None,
             queries,
+            responses,
+            is_queried: false,
             seen: HashMap::new(),
         }
     }
@@ -95,10 +104,10 @@ impl MdnsIpv6 {
         self.seen.keys().any(|(listed, _)| listed == peer)
     }
 
-    fn response(&self, id: u16) -> Message {
+    fn response(&self) -> Message {
         let (local, ttl) = (self.local, MDNS_TTL.as_secs() as u32);
         let name = Name::from_ascii(format!("{local}.")).expect("a peer ID is a valid label");
-        let mut response = Message::response(id, OpCode::Query);
+        let mut response = Message::response(0, OpCode::Query);
         response.metadata.authoritative = true;
         response.add_answer(Record::from_rdata(
             service(),
@@ -122,16 +131,14 @@ impl MdnsIpv6 {
         }
     }
 
-    /// Responds to a query, or returns the new addresses of a response.
+    /// Records a query, or returns the new addresses of a response.
     fn handle(&mut self, message: &Message, sender: SocketAddr) -> Vec<(PeerId, Multiaddr)> {
         if message.metadata.message_type == MessageType::Query {
             let is_for_us = message
                 .queries
                 .iter()
                 .any(|query| *query.name() == service());
-            if is_for_us && !self.listening.is_empty() && is_on_link(sender.ip()) {
-                self.send(&self.response(message.metadata.id));
-            }
+            self.is_queried |= is_for_us && !self.listening.is_empty() && is_on_link(sender.ip());
             return Vec::new();
         }
         let is_new = |entry: &(PeerId, Multiaddr)| {
@@ -179,6 +186,10 @@ impl NetworkBehaviour for MdnsIpv6 {
                 return Poll::Ready(ToSwarm::GenerateEvent(mdns::Event::Discovered(found)));
             }
         }
+        if self.is_queried && self.responses.poll_tick(context).is_ready() {
+            self.is_queried = false;
+            self.send(&self.response());
+        }
         Poll::Pending
     }
 }
@@ -192,7 +203,7 @@ mod tests {
     async fn response_from_the_link_reports_an_address_once() {
         let [mut one, mut other] = [(); 2].map(|()| MdnsIpv6::new(PeerId::random()));
         one.listening.push("/ip6/fd00::1/tcp/7667".parse().unwrap());
-        let response = Message::from_vec(&one.response(0).to_vec().unwrap()).unwrap();
+        let response = Message::from_vec(&one.response().to_vec().unwrap()).unwrap();
         let mut from = |sender: &str| other.handle(&response, sender.parse().unwrap());
         assert_eq!(from("[2001:db8::1]:5353"), []);
         assert_eq!(
@@ -200,5 +211,30 @@ mod tests {
             [(one.local, one.listening[0].clone())]
         );
         assert_eq!(from("[fe80::1]:5353"), []);
+    }
+
+    #[tokio::test]
+    async fn query_soon_after_a_response_waits_for_the_next_second() {
+        let start = Instant::now();
+        let mut mdns = MdnsIpv6::new(PeerId::random());
+        // Without a query of its own, it opens no socket.
+        mdns.queries.reset_after(Duration::from_secs(3_600));
+        mdns.listening
+            .push("/ip6/fd00::1/tcp/7667".parse().unwrap());
+        let mut query = Message::new(0, MessageType::Query, OpCode::Query);
+        query.add_query(Query::query(service(), RecordType::PTR));
+        for _ in 0..2 {
+            mdns.handle(&query, "[fe80::1]:5353".parse().unwrap());
+            std::future::poll_fn(|context| {
+                assert!(mdns.poll(context).is_pending());
+                if mdns.is_queried {
+                    Poll::Pending
+                } else {
+                    Poll::Ready(())
+                }
+            })
+            .await;
+        }
+        assert!(start.elapsed() >= Duration::from_secs(1));
     }
 }

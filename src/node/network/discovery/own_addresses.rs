@@ -1,6 +1,6 @@
 //! Our own addresses: configured, observed by peers, or found by dialing ourselves.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
 
 use libp2p::Multiaddr;
@@ -14,8 +14,8 @@ const MAX_SELF_DIALED: usize = 64;
 pub(crate) struct OwnAddresses {
     /// From `--external-address`.
     given: Vec<Multiaddr>,
-    /// From the router, with `--upnp`.
-    pub(crate) mapped: BTreeSet<Multiaddr>,
+    /// From the router, with `--upnp`, each with the listen address that it leads to.
+    pub(crate) mapped: BTreeMap<Multiaddr, Multiaddr>,
     observed: ObservedAddresses,
     /// Addresses at which a dial reached our own peer ID.
     self_dialed: HashSet<Multiaddr>,
@@ -26,7 +26,7 @@ impl OwnAddresses {
     pub(crate) fn new(given: Vec<Multiaddr>) -> Self {
         Self {
             given,
-            mapped: BTreeSet::new(),
+            mapped: BTreeMap::new(),
             observed: ObservedAddresses::default(),
             self_dialed: HashSet::new(),
         }
@@ -36,14 +36,14 @@ impl OwnAddresses {
     pub(crate) fn external(&self) -> impl Iterator<Item = &Multiaddr> {
         self.given
             .iter()
-            .chain(&self.mapped)
+            .chain(self.mapped.keys())
             .chain(self.observed.confirmed())
     }
 
     /// Records that the peer at `witness` sees us at `address`. Returns `Some` if this confirms an
     /// address that was not configured.
     pub(crate) fn seen(&mut self, address: &Multiaddr, witness: IpAddr) -> Option<Confirmed> {
-        if self.given.contains(address) || self.mapped.contains(address) {
+        if self.given.contains(address) || self.mapped.contains_key(address) {
             return None;
         }
         self.observed.note(address, witness)

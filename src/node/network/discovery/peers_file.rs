@@ -55,7 +55,7 @@ pub struct PeerStore {
     table: AddressBook,
     anchors: Vec<String>,
     bans: Bans,
-    has_had_peers: bool,
+    pub(crate) has_had_peers: bool,
     changed: bool,
 }
 

@@ -3,11 +3,13 @@
 //! libp2p requests a mapping for every private address, such as that of Docker's bridge. When the
 //! router rejects one of them, libp2p forgets the mapping that works.
 
+use std::collections::HashSet;
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::task::{Context, Poll};
 
-use libp2p::swarm::{FromSwarm, NetworkBehaviour, ToSwarm};
+use libp2p::core::transport::ListenerId;
+use libp2p::swarm::{FromSwarm, NetworkBehaviour, NewListenAddr, ToSwarm};
 use libp2p::{Multiaddr, upnp};
 use quarry_core::os::interfaces::on_default_routes;
 
@@ -18,7 +20,9 @@ pub(crate) struct Upnp {
     client: upnp::tokio::Behaviour,
     listen: Vec<SocketAddr>,
     /// The listen addresses that the client knows.
-    shown: Vec<Multiaddr>,
+    shown: HashSet<Multiaddr>,
+    /// All listen addresses, because another one may inherit the default route.
+    all: Vec<(ListenerId, Multiaddr)>,
 }
 
 impl Upnp {
@@ -26,7 +30,8 @@ impl Upnp {
         Self {
             client: upnp::tokio::Behaviour::default(),
             listen,
-            shown: Vec::new(),
+            shown: HashSet::new(),
+            all: Vec::new(),
         }
     }
 }
@@ -43,18 +48,30 @@ impl NetworkBehaviour for Upnp {
 
     fn on_swarm_event(&mut self, event: FromSwarm) {
         let routed = || on_default_routes().find(IpAddr::is_ipv4);
-        match event {
-            FromSwarm::NewListenAddr(new)
-                if ip_of(new.addr).is_some_and(|ip| is_mapped(ip, routed(), &self.listen)) =>
-            {
-                self.shown.push(new.addr.clone());
+        let next = match event {
+            FromSwarm::NewListenAddr(new) => {
+                self.all.push((new.listener_id, new.addr.clone()));
+                let is_wanted = |ip| is_mapped(ip, routed(), &self.listen);
+                self.all
+                    .last()
+                    .filter(|it| ip_of(&it.1).is_some_and(is_wanted))
             }
-            FromSwarm::ExpiredListenAddr(old) if self.shown.contains(old.addr) => {
-                self.shown.retain(|address| address != old.addr);
+            FromSwarm::ExpiredListenAddr(old) => {
+                self.all.retain(|(_, address)| address != old.addr);
+                if !self.shown.remove(old.addr) {
+                    return;
+                }
+                self.client.on_swarm_event(event);
+                let mut others = self.all.iter().filter(|it| it.0 == old.listener_id);
+                others.find(|it| ip_of(&it.1) == routed())
             }
-            _ => return,
+            _ => None,
+        };
+        if let Some(&(listener_id, ref addr)) = next {
+            self.shown.insert(addr.clone());
+            let new = NewListenAddr { listener_id, addr };
+            self.client.on_swarm_event(FromSwarm::NewListenAddr(new));
         }
-        self.client.on_swarm_event(event);
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<ToSwarm<upnp::Event, Infallible>> {

@@ -68,14 +68,12 @@ impl FromStr for Subnet {
         let Some(prefix) = prefix else {
             return Ok(Self::host(ip));
         };
+        let (is_mapped, ip) = (ip != ip.to_canonical(), ip.to_canonical());
         let netmask = prefix.parse().ok().filter(|_| ip.is_ipv4());
         let bits = netmask.and_then(|mask| ipv4_mask_to_prefix(mask).ok());
         let bits = bits.or_else(|| prefix.parse().ok()).ok_or_else(fail)?;
-        // ::ffff:10.0.0.0/104 is 10.0.0.0/8.
-        let (ip, bits) = match (ip.to_canonical(), bits.checked_sub(96)) {
-            (v4 @ IpAddr::V4(_), Some(bits)) if ip.is_ipv6() => (v4, bits),
-            _ => (ip, bits),
-        };
+        // Both ::ffff:10.0.0.0/104 and ::ffff:10.0.0.0/8 are 10.0.0.0/8.
+        let bits = bits.checked_sub(96).filter(|_| is_mapped).unwrap_or(bits);
         let net = IpNet::new(ip, bits).map_err(|_| fail())?.trunc();
         Ok(Self { net })
     }
@@ -252,6 +250,8 @@ mod tests {
             ("10.1.2.3/0.0.0.0", "0.0.0.0/0"),
             ("::ffff:10.1.2.3", "10.1.2.3/32"),
             ("::ffff:10.1.2.3/104", "10.0.0.0/8"),
+            ("::ffff:10.0.0.1/24", "10.0.0.0/24"),
+            ("::ffff:10.1.2.3/255.0.0.0", "10.0.0.0/8"),
             ("2001:db8::1/32", "2001:db8::/32"),
             ("::/0", "::/0"),
         ] {
@@ -267,6 +267,7 @@ mod tests {
             "10.0.0",
             "10.0.0.0/33",
             "::/129",
+            "::ffff:10.0.0.1/64",
             "10.0.0.0/x",
             "10.0.0.0/255.0.255.0",
             "10.0.0.0/0.0.0.255",

@@ -12,7 +12,7 @@ use quarry_core::util::TokenBucket;
 use super::activity::LinkActivity;
 use super::dialer::DisconnectReason;
 use super::eviction::EvictionCandidate;
-use crate::network::discovery::{NetGroup, ip_of, is_local};
+use crate::network::discovery::{NetGroup, ip_of, is_local, socket_text};
 use crate::network::limits::{
     HANDSHAKE_TIMEOUT, addresses_quota, block_transactions_quota, chain_quota, ignored_quota,
     mempool_quota, status_quota,
@@ -154,6 +154,12 @@ pub(crate) struct Quotas {
 }
 
 impl Peer {
+    /// The peer's `IP:port`, for messages.
+    pub(crate) fn location(&self) -> String {
+        let address = self.listens.as_ref().or(self.address());
+        address.and_then(socket_text).unwrap_or_default()
+    }
+
     fn new(key: PeerKey, connection: Connection, ip: Option<IpAddr>, manual: bool) -> Self {
         let now = connection.since;
         Self {

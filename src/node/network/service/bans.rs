@@ -11,7 +11,7 @@ use super::context::Context;
 use crate::network::BanInfo;
 use crate::network::discovery::{PeerStore, ip_of};
 use crate::network::limits::{INCOMPATIBLE_PEER_TIMEOUT, MANUAL_PEER_LOG_LINES};
-use crate::network::peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Scores};
+use crate::network::peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Scores, Source};
 
 /// An IPv4 address or IPv6 /64 is banned once this many of its peers have been banned.
 const BANS_PER_IP: usize = 5;
@@ -127,7 +127,7 @@ pub(super) fn ban(
     until: u64,
 ) -> bool {
     if let BanTarget::Peer(peer) = &target
-        && (dialer.is_manual(peer) || ctx.is_allowed(peer))
+        && (dialer.leads_to(Source::Manual, peer) || ctx.is_allowed(peer))
     {
         return false;
     }

@@ -9,8 +9,8 @@ use libp2p::core::ConnectedPoint;
 use libp2p::swarm::{ConnectionError, ConnectionId, ListenError};
 use libp2p::{Multiaddr, PeerId, ping};
 use quarry_core::os::interfaces::source_for;
-use quarry_core::util::log;
-use quarry_core::util::millis;
+use quarry_core::os::pod::is_replica;
+use quarry_core::util::{log, millis};
 
 use super::clock::Timer;
 use super::context::Context;
@@ -18,7 +18,7 @@ use super::status_exchange;
 use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::discovery::{ip_of, socket_text, strip_peer_id};
 use crate::network::handle::PeerChoice;
-use crate::network::peers::{Connection, Dialer, DisconnectReason, Peer, Slots, evict};
+use crate::network::peers::{Connection, Dialer, DisconnectReason, Peer, Slots, Source, evict};
 use crate::network::transport::short_reason;
 
 /// A peer that accidentally opened a second connection closes it within this time.
@@ -162,6 +162,7 @@ impl ConnectionManager {
 /// Removes a closed connection from the peer table. Returns the peer if it was its last.
 pub(super) fn on_disconnected(
     ctx: &mut Context,
+    dialer: &Dialer,
     id: PeerId,
     connection: ConnectionId,
     cause: Option<ConnectionError>,
@@ -170,13 +171,19 @@ pub(super) fn on_disconnected(
     log::debug!(peer = %id, ?cause, "disconnected");
     let is_rejected =
         peer.status.is_none() && !peer.is_on_other_network && !peer.inbound() && cause.is_some();
-    if is_rejected && (peer.manual || peer.local) {
-        ctx.rejected_at = Some(ctx.now());
-    }
-    if is_rejected && (peer.manual || ctx.is_allowed(&id)) {
-        ctx.last_failure = Some(format!(
-            "peer {id} closes the connection; it may have no free slot, may not allow this node, or may be connected to another node with the same node.key"
-        ));
+    if is_rejected {
+        let (now, at) = (ctx.now(), peer.location());
+        let why = "closes the connection; it may have no free slot, may not allow this node, or may be connected to another node with the same node.key";
+        if peer.manual || ctx.is_allowed(&id) {
+            ctx.last_failure = Some(format!("peer {id} {why}"));
+        } else if peer.local {
+            ctx.lan_failure = Some((id, format!("{at}, but it {why}")));
+        }
+        let is_member =
+            peer.manual || peer.local && (is_replica() || dialer.leads_to(Source::Bootnode, &id));
+        if let Some(startup) = ctx.startup.as_mut().filter(|_| is_member) {
+            startup.rejection = Some((now, at));
+        }
     }
     if peer.status.is_some() {
         let reason = match &cause {

@@ -12,6 +12,7 @@ use quarry_core::util::{LogLimiter, millis};
 use tokio::task::JoinSet;
 
 use super::clock::Clock;
+use super::startup::Startup;
 use super::task_result::TaskResult;
 use crate::chain::ChainHandle;
 use crate::mempool::MempoolHandle;
@@ -97,8 +98,9 @@ pub(super) struct Context {
     pub(super) counters: Arc<Counters>,
     /// Why a configured peer last failed to connect. Cleared by any successful handshake.
     pub(super) last_failure: Option<String>,
-    /// When a manual or LAN peer last closed our connection before the handshake.
-    pub(super) rejected_at: Option<Duration>,
+    /// The LAN node that last failed to connect, and why.
+    pub(super) lan_failure: Option<(PeerId, String)>,
+    pub(super) startup: Option<Startup>,
     /// Limits the log lines that any remote peer can trigger.
     log_limiter: LogLimiter,
     clock: Clock,
@@ -130,7 +132,8 @@ impl Context {
             tasks: JoinSet::new(),
             counters,
             last_failure: None,
-            rejected_at: None,
+            lan_failure: None,
+            startup: None,
             log_limiter: LogLimiter::new("misbehaving and incompatible peers", UNTRUSTED_LOG_LINES),
             clock: Clock::start(),
             outgoing: HashMap::new(),

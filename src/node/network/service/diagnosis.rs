@@ -18,16 +18,13 @@ use crate::network::Diagnosis;
 use crate::network::discovery::{MulticastCheck, OwnAddresses, ip_of, is_dialable};
 use crate::network::peers::{Dialer, Peer};
 use crate::network::req_resp::info::Info;
-use crate::network::sync::Obstacle;
+use crate::network::sync::{IBD_THRESHOLD, Obstacle, PeerChains};
 
 /// How long the node is without peers before the cause is logged.
 const ALONE_LOG_DELAY: Duration = Duration::from_secs(10);
 /// Time for libp2p to report the listen addresses of all interfaces.
 const LISTEN_DELAY: Duration = Duration::from_secs(2);
-/// How long a peer that has rejected us counts as running. This exceeds the delay of the next dial.
-const REJECTION_MEMORY: Duration = Duration::from_secs(15);
 
-const AWAITS_CHAIN: &str = "a manual or LAN peer rejects this new node; mining waits for that peer's chain, unless the command `mine 1` starts another";
 const SHARED_IDENTITY: &str = "two nodes connect to this one with the same peer ID and miss blocks: one data directory is a copy of the other; stop one of them, delete its node.key and restart it";
 
 /// A fault, in words for the operator.
@@ -57,6 +54,8 @@ pub(super) struct Diagnoser {
     log_alone_at: Option<Duration>,
     /// The topics of the warnings at the previous update.
     logged: Vec<String>,
+    /// The warning about the current download, if that replaces many of our blocks.
+    replacement: Option<String>,
 }
 
 impl Diagnoser {
@@ -69,7 +68,29 @@ impl Diagnoser {
             published,
             log_alone_at: Some(ALONE_LOG_DELAY),
             logged: Vec::new(),
+            replacement: None,
         }
+    }
+
+    /// Records the fork point of a download at its start, while the operator can still act.
+    pub(super) fn on_chains(&mut self, ctx: &Context, chains: PeerChains) {
+        let chain = chains.download.or(chains.claim);
+        let Some(chain) =
+            chain.filter(|it| it.replaced > IBD_THRESHOLD && self.replacement.is_none())
+        else {
+            return;
+        };
+        let peers = ctx
+            .peers
+            .iter()
+            .filter_map(|(_, it)| Some((it.best()?.work, it)));
+        let source = peers
+            .filter(|it| it.0 >= chain.end.work)
+            .min_by_key(|it| it.0);
+        self.replacement = source.map(|(_, peer)| {
+            let (at, count, first) = (peer.location(), chain.replaced, chain.height + 1);
+            format!("a chain with more work from {at} is replacing {count} blocks of this node, with their rewards; to keep them, restart the node with a --network-key-file that this peer lacks, and if they are gone by then, call invalidateblock on the new block {first}")
+        });
     }
 
     /// Handles a message of the `info` protocol.
@@ -107,7 +128,6 @@ impl Diagnoser {
         self.clocks.request_due(ctx, now);
         let mut diagnosis = Diagnosis {
             has_only_itself: dialer.has_only_itself(),
-            is_meeting_peers: is_meeting_peers(ctx, dialer),
             ..Diagnosis::default()
         };
         let is_alone = ctx.peers.counts().0 == 0;
@@ -115,8 +135,13 @@ impl Diagnoser {
         warnings.extend(self.multicast.port_warning.as_deref().map(Warning::from));
         if is_alone {
             let fault = isolation_fault(ctx);
+            let lan = ctx
+                .lan_failure
+                .as_ref()
+                .filter(|it| ctx.swarm.behaviour().is_on_lan(&it.0));
             let cause = fault
                 .clone()
+                .or_else(|| lan.map(|it| format!("mDNS has found a node at {}", it.1)))
                 .or_else(|| Some(warnings.first()?.text.clone()))
                 .unwrap_or_else(|| why_none_yet(ctx, dialer).into());
             if self.log_alone_at.take_if(|at| now >= *at).is_some() {
@@ -135,9 +160,20 @@ impl Diagnoser {
             warnings.extend(causes.chain(shared).map(Warning::from));
             warnings.extend(self.clocks.warning(ctx));
         }
-        let awaits_chain =
-            is_rejected(ctx) && !ctx.is_restricted() && ctx.chain.reader().tip().height == 0;
-        warnings.extend(awaits_chain.then(|| AWAITS_CHAIN.into()));
+        if let Some((_, at)) = ctx.startup.as_ref().and_then(|it| it.rejection.as_ref())
+            && ctx.chain.reader().tip().height == 0
+        {
+            let text = format!(
+                "the peer at {at} rejects this new node; mining waits for that peer's chain, unless the command `mine 1` starts another"
+            );
+            warnings.push(Warning {
+                topic: "rejection".into(),
+                text,
+            });
+        }
+        warnings.splice(..0, self.replacement.as_deref().map(Warning::from));
+        self.replacement
+            .take_if(|_| !sync.progress(ctx).is_syncing());
         warnings.extend(future_tip_warning(ctx.chain.reader(), ctx.chain.now()));
         warnings.extend(self.port_mapping.warning(ctx, addresses, now));
         let logged = std::mem::take(&mut self.logged);
@@ -150,24 +186,6 @@ impl Diagnoser {
         }
         self.published.send_replace(diagnosis);
     }
-}
-
-fn is_rejected(ctx: &Context) -> bool {
-    ctx.rejected_at
-        .is_some_and(|at| ctx.now() < at + REJECTION_MEMORY)
-}
-
-fn is_meeting_peers(ctx: &Context, dialer: &Dialer) -> bool {
-    let now = ctx.now();
-    let has_free_slot = dialer
-        .enough(now)
-        .is_none_or(|enough| ctx.peers.outbound() < enough);
-    let is_in_handshake = |(id, peer): (&PeerId, &Peer)| {
-        peer.status.is_none() && !peer.is_on_other_network && ctx.is_trusted(id)
-    };
-    has_free_slot && dialer.has_untried(|id| ctx.peers.contains(id))
-        || ctx.peers.iter().any(is_in_handshake)
-        || is_rejected(ctx) && !ctx.is_restricted()
 }
 
 /// Returns what keeps the node from following the peers that have more work, and whether that

@@ -19,7 +19,7 @@ use super::discovery::Discovery;
 use super::task_result::TaskResult;
 use crate::network::AddedPeer;
 use crate::network::discovery::{
-    NetGroup, Route, ip_of, is_from_lan, is_quic, socket_address, strip_peer_id,
+    NetGroup, Route, ip_of, is_from_lan, is_quic, socket_address, socket_text, strip_peer_id,
 };
 use crate::network::handle::RemoveTarget;
 use crate::network::limits::MAX_MDNS_PEERS;
@@ -134,8 +134,8 @@ impl DialManager {
         if addresses.is_empty() {
             return;
         }
-        let is_allowed = self.dialer.is_allowed_target(target);
-        if !is_allowed && !self.dialer.is_manual_target(target) {
+        let is_allowed = self.dialer.is_from(target, Source::Allowed);
+        if !is_allowed && !self.dialer.is_from(target, Source::Manual) {
             let gate = &ctx.swarm.behaviour().gate;
             addresses.retain(|address| !ip_of(address).is_some_and(|ip| gate.is_ip_blocked(ip)));
         }
@@ -184,12 +184,8 @@ impl DialManager {
         if let Err(error) = ctx.swarm.dial(options) {
             log::debug!(%error, "cannot dial");
             self.dials.remove(&id);
-            self.dial_failed(
-                ctx,
-                discovery,
-                target,
-                peer.filter(|_| is_remote_failure(&error)),
-            );
+            let blamed = peer.filter(|_| is_remote_failure(&error));
+            self.dial_failed(ctx, discovery, target, blamed);
         }
     }
 
@@ -214,7 +210,10 @@ impl DialManager {
 
     /// Stops dialing one of our own listen addresses.
     fn drop_own_address(&mut self, target: TargetId, address: &Multiaddr) {
-        if let Some(name) = self.dialer.remove_listen_address(target, address) {
+        let name = self.dialer.failure_to_report(target);
+        self.dialer.remove_own_address(target, address);
+        if let Some(name) = name.filter(|_| self.dialer.route(target).is_none()) {
+            self.dialer.has_dropped_self = true;
             log::warn!("peer {name} is this node's own address; ignoring it");
         }
     }
@@ -239,12 +238,12 @@ impl DialManager {
         connection: ConnectionId,
         endpoint: &ConnectedPoint,
     ) -> bool {
-        let mut manual = self.dialer.is_manual(&id);
+        let mut manual = self.dialer.leads_to(Source::Manual, &id);
         let address = strip_peer_id(endpoint.get_remote_address());
         if let Some(dial) = self.dials.remove(&connection) {
             self.dialer.reached(dial.target, &address, id);
             self.dialer.connected(now, dial.target, id);
-            manual |= self.dialer.is_manual_target(dial.target);
+            manual |= self.dialer.is_from(dial.target, Source::Manual);
         }
         if !endpoint.is_listener() {
             discovery.finder(&mut self.dialer, now).reached(id, address);
@@ -324,18 +323,23 @@ impl DialManager {
             dial => dial.map(|dial| dial.target),
         };
         if let Some(target) = target {
-            self.dial_failed(
-                ctx,
-                discovery,
-                target,
-                peer.filter(|_| is_remote_failure(&error)),
-            );
+            let blamed = peer.filter(|_| is_remote_failure(&error));
+            self.dial_failed(ctx, discovery, target, blamed);
             if let Some(reason) = why_unreachable(&error) {
                 self.log_failure(ctx, target, &reason);
+                if let (Some(peer), DialError::Transport(ways)) = (peer, &error)
+                    && let Some(at) = ways.first().and_then(|way| socket_text(&way.0))
+                    && ctx.swarm.behaviour().is_on_lan(&peer)
+                {
+                    let text = format!(
+                        "{at}, but it cannot be reached ({reason}); if it is running, check that no firewall blocks that port"
+                    );
+                    ctx.lan_failure = Some((peer, text));
+                }
             }
             // A manual target's peer ID may only be known now. Exempt it from bans for the next
             // dial.
-            let is_kept = self.dialer.is_manual_target(target);
+            let is_kept = self.dialer.is_from(target, Source::Manual);
             if let (DialError::Denied { .. }, Some(peer), true) = (&error, peer, is_kept) {
                 ctx.swarm.behaviour_mut().gate.add_manual(&peer);
             }

@@ -46,6 +46,7 @@ mod readded;
 mod reporter;
 mod serving;
 mod start;
+mod startup;
 mod status_exchange;
 mod sync;
 mod task_result;
@@ -252,7 +253,9 @@ impl Service {
                 ..
             } => {
                 self.connections.on_closed(connection_id);
-                if let Some(peer) = connections::on_disconnected(ctx, peer_id, connection_id, cause)
+                let dialer = &self.dialing.dialer;
+                if let Some(peer) =
+                    connections::on_disconnected(ctx, dialer, peer_id, connection_id, cause)
                 {
                     self.on_peer_disconnected(peer_id, &peer);
                 }
@@ -275,6 +278,8 @@ impl Service {
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
                 log::info!(%address, "no longer listening");
+                let addresses = &mut self.discovery.own_addresses;
+                self.diagnoser.port_mapping.end(ctx, addresses, &address);
                 self.connections
                     .on_address_lost(ctx, &mut self.dialing.dialer, &address);
                 self.publish_status();
@@ -343,7 +348,7 @@ impl Service {
             }
             BehaviourEvent::Upnp(event) => {
                 let addresses = &mut self.discovery.own_addresses;
-                self.diagnoser.port_mapping.on_event(addresses, event);
+                self.diagnoser.port_mapping.on_event(ctx, addresses, event);
                 self.publish_status();
             }
             BehaviourEvent::Info(info::Event::Message { peer, message, .. }) => {
@@ -572,7 +577,9 @@ impl Service {
                 let (blocks, tip) = (results.len(), snapshot.tip_height);
                 log::debug!(blocks, tip, "blocks validated");
                 let event = SyncEvent::BlocksValidated { results, snapshot };
-                self.sync.on_validation_ended(ctx, event);
+                self.sync.downloaded += blocks;
+                self.sync.handle(ctx, event);
+                ctx.emit(Effect::PublishStatus);
             }
             TaskResult::ResponseBuilt {
                 peer,
@@ -712,7 +719,7 @@ impl Service {
     }
 
     fn on_tip_changed(&mut self) {
-        self.sync.on_tip_changed(&mut self.ctx);
+        self.sync.refresh_snapshot(&mut self.ctx);
         let due = self.gossip.announcements_sent_at().max(self.ctx.now());
         status_exchange::on_tip_changed(&mut self.ctx, due);
     }
@@ -796,7 +803,10 @@ impl Service {
         self.compact.drive(&mut self.ctx, &mut self.gossip, input);
     }
 
-    fn publish_status(&self) {
+    fn publish_status(&mut self) {
+        startup::update(&mut self.ctx, &self.dialing.dialer, self.sync.is_busy());
+        self.diagnoser
+            .on_chains(&self.ctx, self.sync.chains(&self.ctx));
         self.reporter
             .publish(&self.ctx, &self.discovery, &self.sync, &self.gossip);
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use libp2p::upnp;
+use libp2p::{Multiaddr, upnp};
 use quarry_core::util::log;
 
 use super::context::Context;
@@ -15,19 +15,41 @@ use crate::network::limits::UPNP_TIMEOUT;
 pub(super) struct PortMapping(Option<&'static str>);
 
 impl PortMapping {
-    pub(super) fn on_event(&mut self, addresses: &mut OwnAddresses, event: upnp::Event) {
+    pub(super) fn on_event(
+        &mut self,
+        ctx: &mut Context,
+        addresses: &mut OwnAddresses,
+        event: upnp::Event,
+    ) {
         match event {
-            upnp::Event::NewExternalAddr { external_addr, .. } => {
+            upnp::Event::NewExternalAddr {
+                external_addr,
+                local_addr,
+            } => {
                 log::info!(address = %external_addr, "the router forwards the port (UPnP)");
-                addresses.mapped.insert(external_addr);
+                addresses.mapped.insert(external_addr, local_addr);
+                self.0 = None;
             }
-            upnp::Event::ExpiredExternalAddr { external_addr, .. } => {
-                addresses.mapped.remove(&external_addr);
+            upnp::Event::ExpiredExternalAddr { local_addr, .. } => {
+                self.end(ctx, addresses, &local_addr)
             }
             upnp::Event::GatewayNotFound => self.0 = Some("no router with UPnP has responded"),
             upnp::Event::NonRoutableGateway => {
                 self.0 = Some("the router has no public address, so it is behind another NAT")
             }
+        }
+    }
+
+    /// Forgets the mapping to `local`. libp2p has no event for one whose listen address is gone.
+    pub(super) fn end(
+        &mut self,
+        ctx: &mut Context,
+        addresses: &mut OwnAddresses,
+        local: &Multiaddr,
+    ) {
+        for (external, _) in addresses.mapped.extract_if(.., |_, to| to == local) {
+            ctx.swarm.remove_external_address(&external);
+            self.0 = Some("the router no longer forwards the port to this machine");
         }
     }
 

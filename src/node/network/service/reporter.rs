@@ -48,9 +48,7 @@ impl Reporter {
     }
 
     /// Logs the progress of a sync, and its end.
-    pub(super) fn log_sync(&mut self, ctx: &Context) {
-        let (now, peers) = (ctx.now(), *self.peer_chains.borrow());
-        let progress = SyncProgress::of(ctx.chain.reader(), peers, ctx.config.minimum_work);
+    pub(super) fn log_sync(&mut self, now: Duration, progress: SyncProgress) {
         let is_due = self.logged.map_or(progress.is_behind(), |(at, old)| {
             !progress.is_behind() || old != progress && now >= at + SYNC_LOG_INTERVAL
         });
@@ -76,8 +74,7 @@ impl Reporter {
         sync: &SyncDriver,
         gossip: &GossipRelay,
     ) {
-        let is_trusted = |key| ctx.peers.by_key(key).is_some_and(|id| ctx.is_trusted(&id));
-        let chains = sync.machine.peer_chains(is_trusted);
+        let chains = sync.chains(ctx);
         let have_chains_changed = self.peer_chains.send_replace(chains) != chains;
         let (peers, inbound) = ctx.peers.counts();
         let local = *ctx.swarm.local_peer_id();
@@ -98,13 +95,8 @@ impl Reporter {
         };
         self.status.send_if_modified(|current| {
             // A change in the metrics alone does not wake subscribers.
-            let changed = have_chains_changed
-                || current.active != status.active
-                || current.peers != status.peers
-                || current.inbound != status.inbound
-                || current.sync != status.sync
-                || current.listening != status.listening
-                || current.external != status.external;
+            current.metrics = status.metrics.clone();
+            let changed = have_chains_changed || *current != status;
             *current = status;
             changed
         });

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
+use quarry_core::os::pod::is_replica;
 use quarry_core::util::log;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -28,6 +29,7 @@ use super::mempool_sync::MempoolSyncDriver;
 use super::readded::ReaddedTransactions;
 use super::reporter::Reporter;
 use super::serving::RequestServer;
+use super::startup::Startup;
 use super::status_exchange::StatusExchange;
 use super::sync::SyncDriver;
 use super::{MAINTENANCE_INTERVAL, SAVE_INTERVAL, Service};
@@ -151,7 +153,17 @@ pub(crate) fn start(
         metrics: NetworkMetrics::default(),
     });
     let (diagnosis, diagnosed) = watch::channel(Diagnosis::default());
-    let (peer_chains, known_chains) = watch::channel(PeerChains::default());
+    let is_configured = !(config.peers.is_empty() && config.bootnodes.is_empty());
+    let startup = Startup {
+        is_joining: is_configured || is_replica(),
+        expects_peers: is_configured || book.has_had_peers,
+        rejection: None,
+    };
+    let is_connecting = startup.expects_peers || config.mdns;
+    let (peer_chains, known_chains) = watch::channel(PeerChains {
+        is_connecting,
+        ..PeerChains::default()
+    });
     let (allow_list, listed) = watch::channel(allowed.clone());
     let handle = NetworkHandle {
         chain_id: id,
@@ -194,6 +206,7 @@ pub(crate) fn start(
             maintenance_timer: Timer::new(MAINTENANCE_INTERVAL),
             save_timer: Timer::new(SAVE_INTERVAL),
         };
+        service.ctx.startup = is_connecting.then_some(startup);
         service.set_allowed(allowed);
         service.run(received, cancel).await
     };

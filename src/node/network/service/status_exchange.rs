@@ -49,6 +49,7 @@ impl StatusExchange {
     /// Reports our tip to the peers that have not been sent it, and polls the others in turn.
     pub(super) fn send_due(&mut self, ctx: &mut Context, sync: &SyncDriver, gossip: &GossipRelay) {
         let (now, tip) = (ctx.now(), ctx.chain.reader().tip());
+        let is_syncing = sync.machine.is_syncing();
         let mut due: Vec<_> = ctx
             .peers
             .iter()
@@ -56,7 +57,7 @@ impl StatusExchange {
             .filter_map(|(id, peer)| {
                 let has_our_work = peer.status.as_ref()?.total_work >= tip.chainwork;
                 // Our progress in IBD is of no use to a peer that is ahead.
-                let tip_due = peer.tip_due.filter(|_| !(has_our_work && sync.is_behind()));
+                let tip_due = peer.tip_due.filter(|_| !(has_our_work && is_syncing));
                 let is_poll_due = peer.next_poll <= now;
                 (is_poll_due || tip_due.is_some_and(|due| due <= now)).then_some((
                     has_our_work,
@@ -195,7 +196,7 @@ fn on_status(
     let now = ctx.now();
     let tip = ctx.chain.reader().tip();
     let ahead = status.total_work > tip.chainwork && status.best_hash != tip.hash;
-    let at_tip = sync.machine.blocks_behind() <= 1;
+    let at_tip = !sync.progress(ctx).is_behind();
     // With slow validation, a gossiped block becomes our tip late; peers need not resend it.
     let is_gossiped = gossip.is_recent(&status.best_hash);
     let poll = poll_interval(ctx);
@@ -231,7 +232,7 @@ fn on_status(
     peer.status = Some(status);
     peer.relayed = None;
     let key = peer.key;
-    ctx.last_failure = None;
+    (ctx.last_failure, ctx.lan_failure) = (None, None);
     // A tip whose header we already have needs no further proof.
     if let Some(status) = chain_up_to(ctx.chain.reader(), &claim.best_hash) {
         ctx.notify_sync(SyncEvent::PeerHas { peer: key, status });

@@ -15,12 +15,13 @@ use super::hint_sources::HintSources;
 use super::task_result::TaskResult;
 use super::validation::{self, SubmitOrder};
 use crate::chain::PreparedBlock;
+use crate::network::SyncProgress;
 use crate::network::behaviour::protocol_id;
 use crate::network::peers::Misbehavior;
 use crate::network::req_resp::{Reply, Version};
 use crate::network::sync::{
-    BlocksResponse, ChainSnapshot, PeerKey, Reconstructing, RequestFailure, RequestId, Sync,
-    SyncAction, SyncEvent, SyncMisbehavior,
+    BlocksResponse, ChainSnapshot, PeerChains, PeerKey, Reconstructing, RequestFailure, RequestId,
+    Sync, SyncAction, SyncEvent, SyncMisbehavior,
 };
 use crate::wire::{HeadersRequest, Protocol, Request, Response};
 
@@ -38,14 +39,10 @@ pub(super) struct SyncDriver {
     is_reading: bool,
     /// Whether the chain has changed since that snapshot was started.
     is_stale: bool,
-    /// Tasks that are validating downloaded blocks.
-    validations: usize,
-    /// Whether the tip has changed while such tasks ran.
-    has_tip_changed: bool,
     /// Resolves when the latest batch of blocks has been submitted, so that the next can follow.
     blocks_sent: Option<oneshot::Receiver<()>>,
-    /// Our tip when we fell more than one block behind; `None` once we are synced.
-    behind_since: Option<BlockHash>,
+    /// Blocks that the current sync has downloaded.
+    pub(super) downloaded: usize,
     hint_sources: HintSources,
     decoder: Decoder,
     /// The chain's count of manual validity changes that the state machine knows of.
@@ -60,19 +57,33 @@ impl SyncDriver {
             source,
             is_reading: false,
             is_stale: false,
-            validations: 0,
-            has_tip_changed: false,
             blocks_sent: None,
-            behind_since: None,
+            downloaded: 0,
             hint_sources: HintSources::default(),
             decoder: Decoder::default(),
             validity_changes: 0,
         }
     }
 
-    /// Whether we fell more than one block behind and have not caught up yet.
-    pub(super) fn is_behind(&self) -> bool {
-        self.behind_since.is_some()
+    pub(super) fn chains(&self, ctx: &Context) -> PeerChains {
+        let is_trusted = |key| ctx.peers.by_key(key).is_some_and(|id| ctx.is_trusted(&id));
+        PeerChains {
+            is_connecting: ctx.startup.is_some(),
+            ..self.machine.peer_chains(is_trusted)
+        }
+    }
+
+    pub(super) fn progress(&self, ctx: &Context) -> SyncProgress {
+        SyncProgress::of(
+            ctx.chain.reader(),
+            self.chains(ctx),
+            ctx.config.minimum_work,
+        )
+    }
+
+    /// Whether a sync is running, or the next snapshot may start one.
+    pub(super) fn is_busy(&self) -> bool {
+        self.is_reading || self.machine.is_syncing()
     }
 
     /// Feeds an event to the state machine and performs its actions.
@@ -177,28 +188,10 @@ impl SyncDriver {
         self.handle(ctx, SyncEvent::RequestFailed { request, failure });
     }
 
-    /// A snapshot costs as much as the download window is long, and each recent block changes the
-    /// tip. So while validation tasks run, the snapshots that they return must suffice.
-    pub(super) fn on_tip_changed(&mut self, ctx: &mut Context) {
-        self.has_tip_changed = self.validations > 0;
-        if !self.has_tip_changed {
-            self.refresh_snapshot(ctx);
-        }
-    }
-
-    /// Handles the result of a task that has validated downloaded blocks.
-    pub(super) fn on_validation_ended(&mut self, ctx: &mut Context, result: SyncEvent) {
-        self.validations -= 1;
-        self.handle(ctx, result);
-        if self.has_tip_changed {
-            self.on_tip_changed(ctx);
-        }
-        ctx.emit(Effect::PublishStatus);
-    }
-
-    /// Takes a new chain snapshot in the background, at most one at a time.
+    /// Takes a new chain snapshot in the background, after the one that is in progress.
     pub(super) fn refresh_snapshot(&mut self, ctx: &mut Context) {
-        if !self.begin_reading() {
+        self.is_stale = std::mem::replace(&mut self.is_reading, true);
+        if self.is_stale {
             return;
         }
         let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
@@ -207,10 +200,6 @@ impl SyncDriver {
 
     /// Handles a snapshot requested by [`Self::refresh_snapshot`].
     pub(super) fn on_snapshot(&mut self, ctx: &mut Context, snapshot: ChainSnapshot) {
-        #[cfg(test)]
-        ctx.counters
-            .snapshots
-            .fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         self.is_reading = false;
         self.handle(ctx, SyncEvent::Snapshot(snapshot));
         if self.is_stale {
@@ -226,8 +215,8 @@ impl SyncDriver {
         if self.source.set_tips(tips) {
             self.refresh_snapshot(ctx);
         }
-        let reader = ctx.chain.reader();
-        if self.has_caught_up(|| reader.tip().hash) {
+        // Transactions that spend the coins of those blocks could not be accepted meanwhile.
+        if !self.machine.is_syncing() && std::mem::take(&mut self.downloaded) > 1 {
             ctx.emit(Effect::MempoolOutdated);
         }
     }
@@ -266,7 +255,7 @@ impl SyncDriver {
                     );
                     ctx.tasks.spawn(call);
                 }
-                SyncAction::ValidateBlocks { blocks, more } => self.submit(ctx, blocks, more),
+                SyncAction::ValidateBlocks { blocks, .. } => self.submit(ctx, blocks),
                 SyncAction::Misbehaved {
                     peer,
                     misbehavior: SyncMisbehavior::Silent,
@@ -290,7 +279,8 @@ impl SyncDriver {
     }
 
     /// Submits blocks to the chain in order, in as many validation tasks as they fill.
-    fn submit(&mut self, ctx: &mut Context, blocks: Vec<Arc<Block>>, more: bool) {
+    fn submit(&mut self, ctx: &mut Context, blocks: Vec<Arc<Block>>) {
+        let in_batches = self.progress(ctx).is_syncing();
         let mut task: Vec<PreparedBlock> = Vec::new();
         let mut bytes = 0;
         let count = blocks.len();
@@ -300,41 +290,14 @@ impl SyncDriver {
             task.push(block);
             if number == count || task.len() >= TASK_BLOCKS || bytes >= TASK_BYTES {
                 let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
-                let (blocks, more) = (std::mem::take(&mut task), more || number < count);
-                let order = self.next_order();
-                let call = validation::validate_blocks(chain, snapshots, blocks, more, order);
+                let (blocks, (sent, all_sent)) = (std::mem::take(&mut task), oneshot::channel());
+                let before = self.blocks_sent.replace(all_sent);
+                let order = SubmitOrder { before, sent };
+                let call = validation::validate_blocks(chain, snapshots, blocks, in_batches, order);
                 ctx.tasks.spawn(call);
-                self.validations += 1;
                 bytes = 0;
             }
         }
-    }
-
-    /// Whether IBD has ended since the last call, after advancing the tip. If the tip is unchanged,
-    /// peers only claimed to be ahead and we missed nothing.
-    fn has_caught_up(&mut self, tip: impl Fn() -> BlockHash) -> bool {
-        match self.machine.blocks_behind() {
-            0 => self.behind_since.take().is_some_and(|old| old != tip()),
-            1 => false,
-            _ => {
-                self.behind_since.get_or_insert_with(tip);
-                false
-            }
-        }
-    }
-
-    /// Returns the ordering token for the next batch of blocks.
-    fn next_order(&mut self) -> SubmitOrder {
-        let (sent, all_sent) = oneshot::channel();
-        let before = self.blocks_sent.replace(all_sent);
-        SubmitOrder { before, sent }
-    }
-
-    /// Returns whether to start a snapshot now. If one is in progress, another follows it.
-    fn begin_reading(&mut self) -> bool {
-        self.is_stale = self.is_reading;
-        self.is_reading = true;
-        !self.is_stale
     }
 }
 

@@ -47,7 +47,9 @@ impl Service {
             || self.mempool_sync.has_work()
             || self.readded.has_work()
             || !self.compact.machine.reconstructions().is_empty();
-        !ctx.is_restricted() || has_work_for_peers && ctx.peers.iter().next().is_some()
+        !ctx.is_restricted()
+            || ctx.startup.is_some()
+            || has_work_for_peers && ctx.peers.iter().next().is_some()
     }
 
     fn has_short_deadline(&self) -> bool {
@@ -56,7 +58,7 @@ impl Service {
             || self.discovery.is_save_due
             || ctx.has_open_requests()
             || self.server.has_open_requests()
-            || self.sync.is_behind()
+            || self.sync.machine.is_syncing()
             || ctx.peers.iter().any(|(_, peer)| peer.tip_due.is_some())
             || ctx.is_restricted() && (self.dialing.dialer).lacks_given(|id| ctx.peers.contains(id))
     }
@@ -118,7 +120,7 @@ impl Service {
         status_exchange::check_handshakes(ctx, now);
         connections::check_restarted(ctx, now);
         connections::close_duplicates(ctx, now);
-        if !self.sync.is_behind() {
+        if !self.sync.machine.is_syncing() {
             self.mempool_sync.request_pages(ctx, now);
             self.readded.look_up(ctx, now);
         }
@@ -132,6 +134,6 @@ impl Service {
         self.diagnoser
             .update(ctx, &self.dialing.dialer, &self.sync, addresses);
         self.publish_status();
-        self.reporter.log_sync(&self.ctx);
+        self.reporter.log_sync(now, self.sync.progress(&self.ctx));
     }
 }

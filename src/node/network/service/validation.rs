@@ -158,7 +158,7 @@ pub(super) async fn validate_blocks(
     chain: ChainHandle,
     snapshots: Arc<SnapshotSource>,
     blocks: Vec<PreparedBlock>,
-    more: bool,
+    in_batches: bool,
     order: SubmitOrder,
 ) -> TaskResult {
     if let Some(before) = order.before {
@@ -167,10 +167,9 @@ pub(super) async fn validate_blocks(
     }
     let mut results = Vec::with_capacity(blocks.len());
     let mut pending = Vec::with_capacity(blocks.len());
-    let count = blocks.len();
-    for (number, block) in (1..).zip(blocks) {
+    for block in blocks {
         let hash = block.hash();
-        match chain.send_prepared(block, more || number < count).await {
+        match chain.send_prepared(block, in_batches).await {
             Ok(reply) => pending.push((hash, reply)),
             Err(gone) => return TaskResult::ChainStopped(gone.to_string()),
         }

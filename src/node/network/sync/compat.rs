@@ -306,6 +306,15 @@ impl super::CandidateTips {
 }
 
 impl super::Sync {
+    /// Number of blocks between our tip and the best chain that is being downloaded or credibly
+    /// claimed.
+    pub fn blocks_behind(&self) -> u32 {
+        let chains = self.peer_chains(|_| true);
+        let chains = chains.download.into_iter().chain(chains.claim);
+        let missing = chains.map(|it| it.end.best_height.saturating_sub(it.height));
+        missing.max().unwrap_or(0)
+    }
+
     #[doc(hidden)]
     #[deprecated(note = "renamed to `candidate_tips`")]
     pub fn ends(&self) -> super::CandidateTips {

@@ -91,19 +91,25 @@ impl Sync {
         };
         let (mut count, mut same, mut is_covered) = (0, false, false);
         let height = peer.claimed.best_height;
+        let is_near = |other: &Peer| other.claimed.best_height.abs_diff(height) <= IBD_THRESHOLD;
         for peer in active {
             count += 1;
             same |= peer.claimed.best_hash == tip;
-            is_covered |=
-                peer.sent.is_some() && peer.claimed.best_height.abs_diff(height) <= IBD_THRESHOLD;
+            is_covered |= peer.sent.is_some() && is_near(peer);
         }
         // While we are far behind, each new block has an unknown parent and changes the tips. It must
         // not make every peer send the whole chain.
         let is_far = height.saturating_sub(self.snapshot.best_header_height) as usize > MAX_HEADERS;
-        if is_far && (same || is_covered) && peer.presync.is_none() {
+        // One presync of a chain suffices. Only older peers count, so new ones cannot keep it back.
+        let mut older = self.peers.range(..key).map(|(_, other)| other);
+        let is_presynced = self.claims_more(peer)
+            && older.any(|it| {
+                it.is_in_presync() && it.stalls == 0 && it.is_credible(now) && is_near(it)
+            });
+        if is_presynced || is_far && (same || is_covered) && peer.presync.is_none() {
             self.peers
                 .entry(key)
-                .and_modify(|peer| peer.next = NextHeaders::IfBetter);
+                .and_modify(|peer| (peer.next, peer.presync) = (NextHeaders::IfBetter, None));
             return;
         }
         // Two peers with the same tip would send the same headers.
@@ -131,6 +137,7 @@ impl Sync {
             return;
         }
         peer.next = NextHeaders::IfBetter;
+        self.unproven_requests += usize::from(claim.is_better && peer.is_credible(now));
         peer.requested_claim = Some(claim);
         peer.header_state = HeaderState::Requested {
             stall_at: now + stall_timeout(peer.stalls),
@@ -152,7 +159,6 @@ impl Sync {
             {
                 *stalled = true;
                 peer.stalls = peer.stalls.saturating_add(1);
-                peer.end_credit(now);
             }
         }
     }
@@ -244,7 +250,7 @@ impl Sync {
                 if (full || is_redownload_starting) && goes_on {
                     let next = presync.as_ref().map_or(last, |presync| presync.next());
                     peer.next = NextHeaders::After(next);
-                    peer.presync_height = presync.as_ref().map_or(0, |presync| presync.height());
+                    peer.presync_heights = presync.as_ref().map_or(0..0, |it| it.heights());
                     peer.presync = presync;
                 } else {
                     self.settle_claim(now, key, presync.as_deref(), in_presync, out);

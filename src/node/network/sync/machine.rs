@@ -10,13 +10,14 @@ use super::downlink::{Arrivals, Downlink};
 use super::downloads::{BlocksResponse, Download, Downloads, Reconstructing};
 use super::peer::{HeaderState, NextHeaders, Obstacle, Peer};
 use super::types::{
-    CandidateTips, ChainSnapshot, IBD_THRESHOLD, PeerChains, PeerKey, PeerStatus, RequestFailure,
-    RequestId, SyncAction, SyncEvent, SyncMisbehavior, SyncState,
+    BetterChain, CandidateTips, ChainSnapshot, IBD_THRESHOLD, PeerChains, PeerKey, PeerStatus,
+    RequestFailure, RequestId, SyncAction, SyncEvent, SyncMisbehavior, SyncState,
 };
 use super::unavailable_blocks::UnavailableBlocks;
 use crate::chain::PreparedBlock;
 use crate::network::limits::STALL_TIMEOUT;
 use crate::network::progress::Progress;
+use crate::wire::limits::MAX_HEADERS;
 
 /// Safety bound on requests in flight, far above what the download windows allow.
 const MAX_REQUESTS: usize = 512;
@@ -29,6 +30,9 @@ const MAX_WAITING_BYTES: usize = 4 << 20;
 const MAX_SHARED_TIME: Duration = Duration::from_secs(150);
 /// The same during IBD. After small blocks, two responses can have 4 MiB each.
 const MAX_SHARED_TIME_IN_IBD: Duration = Duration::from_secs(600);
+/// Headers requests without a proof after which claims no longer count, so that false ones cannot
+/// pause mining for ever. Those for the presync of a fork twice as long as our chain are added.
+const MAX_UNPROVEN_REQUESTS: usize = 8;
 
 /// A request in flight.
 #[derive(Debug)]
@@ -79,6 +83,8 @@ pub struct Sync {
     pub(super) progress_at: Option<Duration>,
     /// The most work of any sync target for which block download has started.
     begun: Work,
+    /// Headers requests for credible claims since a peer last proved a better chain.
+    pub(super) unproven_requests: usize,
 }
 
 impl Sync {
@@ -97,6 +103,7 @@ impl Sync {
             now: Duration::ZERO,
             progress_at: None,
             begun: Work::ZERO,
+            unproven_requests: 0,
         }
     }
 
@@ -129,6 +136,11 @@ impl Sync {
                 snapshot,
             } => {
                 if let (Some(status), Some(peer)) = (has, self.peers.get_mut(&peer)) {
+                    let claim = peer.requested_claim.filter(|claim| claim.is_better);
+                    let is_proven = claim.is_some_and(|claim| status.work >= claim.status.work);
+                    if is_proven || status.work > self.begun.max(self.snapshot.goal_work) {
+                        self.unproven_requests = 0;
+                    }
                     peer.has_sent(status);
                 }
                 self.on_snapshot(snapshot);
@@ -281,17 +293,11 @@ impl Sync {
     /// Returns the progress of sync.
     pub fn state(&self) -> SyncState {
         let height = self.snapshot.tip_height;
-        let better = self
-            .peers
-            .values()
-            .filter(|peer| self.claims_more(peer) && peer.credit_until > Some(self.now))
-            .map(|peer| peer.claimed.best_height)
-            .max();
-        match better {
+        match self.claim(|_| true) {
             _ if self.peers.is_empty() => SyncState::Alone,
-            Some(target) => SyncState::Headers {
+            Some(claim) => SyncState::Headers {
                 height: self.snapshot.goal_height,
-                target,
+                target: claim.end.best_height,
             },
             None if self.is_downloading() => SyncState::Blocks {
                 height,
@@ -301,42 +307,48 @@ impl Sync {
         }
     }
 
-    /// Returns the download and the best claim. A claim counts for a short time if its peer
-    /// `is_trusted`, and during a download if that peer has delivered headers.
-    pub(crate) fn peer_chains(&self, is_trusted: impl Fn(PeerKey) -> bool) -> PeerChains {
-        let first = self
-            .downloads
-            .first_height()
-            .filter(|_| self.is_downloading());
-        let credible = self.peers.iter().filter(|(key, peer)| {
-            self.claims_more(peer)
-                && (first.is_some() && peer.sent.is_some()
-                    || is_trusted(**key) && peer.credit_until > Some(self.now))
-        });
-        PeerChains {
-            download: first.map(|first| (self.snapshot.goal, first.saturating_sub(1))),
-            claim: credible
-                .map(|(_, peer)| peer.claimed)
-                .max_by_key(|claim| claim.work),
-        }
+    /// Whether a peer is delivering a better chain, even if that has only one more block.
+    pub(crate) fn is_syncing(&self) -> bool {
+        self.is_downloading() || self.claim(|_| true).is_some()
     }
 
-    /// Number of blocks between our tip and the best chain that is being downloaded or credibly
-    /// claimed.
-    pub fn blocks_behind(&self) -> u32 {
-        let goal = if self.is_downloading() {
-            self.snapshot.goal_height
-        } else {
-            0
+    /// The best chain whose headers a peer that `is_trusted` is delivering.
+    fn claim(&self, is_trusted: impl Fn(PeerKey) -> bool) -> Option<BetterChain> {
+        let tip = self.snapshot.tip_height;
+        let max_requests = MAX_UNPROVEN_REQUESTS + 4 * tip as usize / MAX_HEADERS;
+        let is_credible = |key, peer: &Peer| {
+            is_trusted(key) && peer.is_credible(self.now) && self.unproven_requests <= max_requests
+                || peer.sent.is_some()
+                    && self.downloads.len() > IBD_THRESHOLD as usize
+                    && self.is_downloading()
         };
-        let target = match self.state() {
-            SyncState::Headers { target, .. } => target.max(goal),
-            SyncState::Blocks { .. } | SyncState::Alone | SyncState::Synced { .. } => goal,
+        let claims = self
+            .peers
+            .iter()
+            .filter(|(key, peer)| self.claims_more(peer) && is_credible(**key, peer));
+        let presyncs = claims.clone().filter(|(_, peer)| peer.is_in_presync());
+        let fork = presyncs.map(|(_, peer)| peer.presync_heights.start).min();
+        let end = claims
+            .map(|(_, peer)| peer.claimed)
+            .max_by_key(|it| it.work)?;
+        Some(BetterChain::new(end, fork.unwrap_or(tip).min(tip), tip))
+    }
+
+    pub(crate) fn peer_chains(&self, is_trusted: impl Fn(PeerKey) -> bool) -> PeerChains {
+        let snapshot = &self.snapshot;
+        let goal = PeerStatus {
+            best_hash: snapshot.goal,
+            best_height: snapshot.goal_height,
+            work: snapshot.goal_work,
         };
-        // A chain with more work can be lower than our tip.
-        let missing = if goal > 0 { self.downloads.len() } else { 0 };
-        let missing = u32::try_from(missing).unwrap_or(u32::MAX);
-        target.saturating_sub(self.snapshot.tip_height).max(missing)
+        let first = snapshot.missing.first().filter(|_| self.is_downloading());
+        let lacks_best = |peer: &Peer| peer.claimed.work < snapshot.best_header_work;
+        PeerChains {
+            download: first.map(|it| BetterChain::new(goal, it.0 - 1, snapshot.tip_height)),
+            claim: self.claim(is_trusted),
+            has_other_chain: self.peers.values().any(lacks_best),
+            is_connecting: false,
+        }
     }
 
     /// Returns the sizes of the internal collections.
@@ -395,14 +407,7 @@ impl Sync {
     /// The height that the presync of a peer's headers has reached, while it runs.
     pub(crate) fn presync_height(&self, key: PeerKey) -> Option<u32> {
         let peer = self.peers.get(&key)?;
-        let is_lent = matches!(
-            peer.header_state,
-            HeaderState::Validating {
-                in_presync: true,
-                ..
-            }
-        );
-        (is_lent || peer.presync.is_some()).then_some(peer.presync_height)
+        peer.is_in_presync().then_some(peer.presync_heights.end)
     }
 
     /// Whether the peer claims more work than the sync target.
@@ -554,9 +559,6 @@ impl Sync {
             Pending::Headers(peer) => {
                 if let Some(state) = self.peers.get_mut(&peer) {
                     state.header_state = HeaderState::Idle;
-                    if failure != RequestFailure::RateLimited {
-                        state.end_credit(now);
-                    }
                 }
                 peer
             }
@@ -634,17 +636,12 @@ impl Sync {
         }
     }
 
-    /// Starts the grace period of new work claims, and expires old penalties.
-    fn check_claims(&mut self, now: Duration) {
-        for peer in self.peers.values_mut() {
-            peer.give_another_chance(now);
-            peer.check_claim(now, self.snapshot.goal_work);
-        }
-    }
-
     /// Issues all requests and validations that are possible now.
     fn drive(&mut self, now: Duration, out: &mut Vec<SyncAction>) {
-        self.check_claims(now);
+        for peer in self.peers.values_mut() {
+            peer.give_another_chance(now);
+            peer.expire_refutation(now);
+        }
         self.drive_headers(now, out);
         self.drive_blocks(now, out);
     }

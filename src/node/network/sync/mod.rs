@@ -51,8 +51,8 @@ pub(super) use peer::Obstacle;
 pub(super) use presync::{CheckedHeaders, check_work};
 pub use presync::{HeadersPresync, PresyncError};
 pub use quarry_core::consensus::min_relay_height;
+pub(super) use types::{BetterChain, IBD_THRESHOLD, PeerChains, SyncAction, SyncEvent};
 pub use types::{
     BlockValidationResult, CandidateTips, ChainSnapshot, HeadersValidationResult, PeerKey,
     PeerStatus, RequestFailure, RequestId, SyncMisbehavior, SyncState,
 };
-pub(super) use types::{IBD_THRESHOLD, PeerChains, SyncAction, SyncEvent};

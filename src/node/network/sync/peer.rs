@@ -1,5 +1,6 @@
 //! Per-peer sync state.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use quarry_core::primitives::{BlockHash, Work};
@@ -10,8 +11,6 @@ use super::presync::HeadersPresync;
 use super::types::PeerStatus;
 use crate::network::limits;
 
-/// How long an unproven work claim affects the sync state: the time for one headers request.
-const CLAIM_GRACE: Duration = Duration::from_secs(15);
 /// How long a refuted claim is ignored. Afterwards the peer may have the headers, or we may have
 /// reconsidered an invalid block.
 const REFUTED_TIMEOUT: Duration = Duration::from_secs(60);
@@ -106,13 +105,11 @@ pub(super) struct Peer {
     pub(super) latest: Option<BlockHash>,
     /// What was wrong with the peer's latest headers.
     pub(super) obstacle: Option<Obstacle>,
-    /// The height that `presync` has reached. It stays available while a task holds `presync`.
-    pub(super) presync_height: u32,
+    /// The heights that `presync` has covered. They stay available while a task holds `presync`.
+    pub(super) presync_heights: Range<u32>,
     /// The best chain whose headers the peer sent in response to our requests, as opposed to merely
     /// relaying one header. Cleared when a block is invalidated.
     pub(super) sent: Option<PeerStatus>,
-    /// End of the grace period for an unproven claim, once the peer has made one.
-    pub(super) credit_until: Option<Duration>,
     pub(super) header_state: HeaderState,
     pub(super) next: NextHeaders,
     /// Presync state, while the peer's chain has not shown enough work to be stored.
@@ -160,9 +157,8 @@ impl Peer {
             proven: None,
             latest: None,
             obstacle: None,
-            presync_height: 0,
+            presync_heights: 0..0,
             sent: None,
-            credit_until: None,
             header_state: HeaderState::Idle,
             next: NextHeaders::IfBetter,
             presync: None,
@@ -282,21 +278,25 @@ impl Peer {
         self.invalid_chain = None;
     }
 
-    /// Starts the grace period for a claim of more work than `target`, and expires an old
-    /// refutation.
-    pub(super) fn check_claim(&mut self, now: Duration, target: Work) {
+    /// Expires an old refutation.
+    pub(super) fn expire_refutation(&mut self, now: Duration) {
         self.refuted = self.refuted.filter(|refuted| now < refuted.until);
         if matches!(self.header_state, HeaderState::Idle) {
             self.invalid_chain = self.invalid_chain.filter(|chain| now < chain.until);
         }
-        if self.claims_above(target) {
-            self.credit_until.get_or_insert(now + CLAIM_GRACE);
+    }
+
+    pub(super) const fn is_in_presync(&self) -> bool {
+        match self.header_state {
+            HeaderState::Validating { in_presync, .. } => in_presync,
+            HeaderState::Idle | HeaderState::Requested { .. } => self.presync.is_some(),
         }
     }
 
-    /// Ends the grace period of an unresponsive peer. Its claims are ignored until it proves one.
-    pub(super) fn end_credit(&mut self, now: Duration) {
-        self.credit_until = Some(self.credit_until.map_or(now, |until| until.min(now)));
+    /// Whether nothing speaks against the peer's claim. In a presync, the peer has delivered
+    /// headers already, so a request must fail instead of just being slow.
+    pub(super) fn is_credible(&self, now: Duration) -> bool {
+        self.stalls <= self.is_in_presync().into() && self.current_obstacle(now).is_none()
     }
 
     /// Records the peer's latest status.
@@ -320,7 +320,6 @@ impl Peer {
         }
         if self.proven.is_none_or(|proven| status.work > proven.work) {
             self.proven = Some(status);
-            self.credit_until = None;
             self.is_contradicted = false;
         }
     }

@@ -14,6 +14,7 @@
 //! - The most-work chain always passes, if it proves enough work within 67 million headers.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use quarry_core::consensus::{ChainSpec, HeaderChain, RuleError, check_header_context_free};
@@ -231,6 +232,11 @@ impl HeadersPresync {
     /// The hash after which to request the next headers.
     pub const fn next(&self) -> BlockHash {
         self.end.hash()
+    }
+
+    /// From the fork point to the last header of the current pass.
+    pub(super) const fn heights(&self) -> Range<u32> {
+        self.start.height()..self.height()
     }
 
     /// Height of the last header of the current pass.

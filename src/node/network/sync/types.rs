@@ -273,16 +273,40 @@ pub enum SyncMisbehavior {
 /// mining.
 pub(crate) const IBD_THRESHOLD: u32 = 6;
 
-/// What sync knows about the better chains of its peers.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct PeerChains {
-    /// The tip of the chain whose blocks are arriving, and the height up to which we have them.
-    pub(crate) download: Option<(BlockHash, u32)>,
-    /// The best chain that a peer credibly claims beyond the known headers.
-    pub(crate) claim: Option<PeerStatus>,
+/// A chain with more work that a peer is delivering.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct BetterChain {
+    pub(crate) end: PeerStatus,
+    /// The height up to which we have its blocks, as far as we know.
+    pub(crate) height: u32,
+    /// The number of our blocks above that height.
+    pub(crate) replaced: u32,
 }
 
-/// The progress of chain sync, in heights. The node itself compares work.
+impl BetterChain {
+    pub(super) const fn new(end: PeerStatus, height: u32, tip: u32) -> Self {
+        Self {
+            end,
+            height,
+            replaced: tip.saturating_sub(height),
+        }
+    }
+}
+
+/// What the node knows about the chains of its peers.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct PeerChains {
+    /// The chain whose blocks are arriving.
+    pub(crate) download: Option<BetterChain>,
+    /// The chain whose headers are arriving.
+    pub(crate) claim: Option<BetterChain>,
+    /// Whether a peer has less work than our best header, and so goes on without that chain.
+    pub(crate) has_other_chain: bool,
+    /// Whether the node still waits for its peers after its start.
+    pub(crate) is_connecting: bool,
+}
+
+/// The progress of chain sync, in heights, for users of the library. The node itself compares work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyncState {
     /// No peer has completed the status handshake.

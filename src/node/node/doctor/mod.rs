@@ -24,7 +24,7 @@ use crate::node::config::settings::NodeSettings;
 use crate::node::datadir::lock::lock_holder;
 use crate::node::datadir::reindex::recorded_pid;
 use crate::node::datadir::{DataDir, NetworkDir};
-use crate::rpc::results::GetNetworkInfo;
+use crate::rpc::results::GetBlockchainInfo;
 use crate::rpc::{Client, ClientError};
 use crate::storage::StorageError;
 
@@ -309,8 +309,10 @@ fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
                 "Node",
                 format!("running (process {pid}); only some database checks are possible"),
             ));
-            let info = client.get::<GetNetworkInfo>("getnetworkinfo", serde_json::json!([]));
-            for warning in info.map(|info| info.warnings).unwrap_or_default() {
+            let info = client.get::<GetBlockchainInfo>("getblockchaininfo", serde_json::json!([]));
+            let (sync, warnings) = info.map(|it| (it.sync, it.warnings)).unwrap_or_default();
+            found.facts.extend(sync.map(|it| ("Sync", it.to_string())));
+            for warning in warnings {
                 let why = "the running node reports this; its stored data is not affected";
                 found.note(warning, why, None);
             }

@@ -46,7 +46,7 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
 | Reject reasons | Script failures are `mandatory-script-verify-flag-failed`, BIP68 failures are `non-BIP68-final` in blocks too, and `bad-version` has no suffix |
 | Chain data | No pruning, block filters or UTXO snapshots. All transactions and addresses are indexed, and the address index serves as `txospenderindex` |
 | Mempool | Results have no cluster fields. `mempool_only` in `gettxspendingprevout` and `apply_unbroadcast_set` in `importmempool` are true by default |
-| `initialblockdownload` | True while the node is behind its peers, its best header or the minimum chain work, whatever the age of the tip |
+| `initialblockdownload` | True while the node is [behind](reference/node.md#when-a-node-does-not-mine-or-pay), whatever the age of the tip |
 | `getpeerinfo` | `addr_rate_limited` is always 0, because addresses arrive only on request |
 | `generatetoaddress` | Large batches are backdated to end at the current time, unless a mock time is set |
 | `invalidateblock` | Fails with -8 for the genesis block, which Core ignores |

@@ -63,7 +63,7 @@ pub(crate) struct Dialer {
     /// Whether there is a list of allowed peers. Only the operator's targets are dialed then.
     is_restricted: bool,
     /// Whether a manual peer or bootnode was dropped for being one of our listen addresses.
-    has_dropped_self: bool,
+    pub(crate) has_dropped_self: bool,
     /// Random per process, so that nodes differ in their jitter and their choice of addresses.
     salt: RandomState,
 }
@@ -531,20 +531,6 @@ impl Dialer {
         }
     }
 
-    /// Like [`Self::remove_own_address`], for an address on which we listen. Returns the address of
-    /// the manual peer or bootnode that this removed, if any.
-    pub(crate) fn remove_listen_address(
-        &mut self,
-        id: TargetId,
-        address: &Multiaddr,
-    ) -> Option<String> {
-        let name = self.failure_to_report(id);
-        self.remove_own_address(id, address);
-        let name = name.filter(|_| !self.targets.contains_key(&id));
-        self.has_dropped_self |= name.is_some();
-        name
-    }
-
     /// Records that an attempt connected to `peer`.
     pub(crate) fn connected(&mut self, now: Duration, id: TargetId, peer: PeerId) {
         if self.targets.get(&id).is_some_and(Target::is_probe) {
@@ -680,25 +666,14 @@ impl Dialer {
         found.then_some(peers)
     }
 
-    /// Whether a manual target leads to `peer`.
-    pub(crate) fn is_manual(&self, peer: &PeerId) -> bool {
-        self.targets
-            .values()
-            .any(|target| target.source == Source::Manual && target.leads_to(peer))
+    /// Whether a target from `source` leads to `peer`.
+    pub(crate) fn leads_to(&self, source: Source, peer: &PeerId) -> bool {
+        let mut targets = self.targets.values();
+        targets.any(|target| target.source == source && target.leads_to(peer))
     }
 
-    /// Whether the target is an address on the list of allowed peers.
-    pub(crate) fn is_allowed_target(&self, id: TargetId) -> bool {
-        self.targets
-            .get(&id)
-            .is_some_and(|target| target.source == Source::Allowed)
-    }
-
-    /// Whether the target is a manual peer.
-    pub(crate) fn is_manual_target(&self, id: TargetId) -> bool {
-        self.targets
-            .get(&id)
-            .is_some_and(|target| target.source == Source::Manual)
+    pub(crate) fn is_from(&self, id: TargetId, source: Source) -> bool {
+        self.targets.get(&id).is_some_and(|it| it.source == source)
     }
 }
 

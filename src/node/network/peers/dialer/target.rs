@@ -181,18 +181,9 @@ impl Target {
     /// Whether this discovered target has been unreachable for a long time. It is still dialed,
     /// because our own link may be down, but such targets accumulate and must not starve others.
     fn is_offline(&self, now: Duration) -> bool {
-        let max_failures = match self.source {
-            Source::Mdns => MDNS_MAX_FAILURES,
-            Source::Known => KNOWN_MAX_FAILURES,
-            Source::Allowed
-            | Source::Manual
-            | Source::OneShot
-            | Source::Bootnode
-            | Source::Advertised => {
-                return false;
-            }
-        };
-        self.failures >= max_failures && self.lost_until <= now
+        let has_failed = self.source == Source::Mdns && self.failures >= MDNS_MAX_FAILURES
+            || self.source == Source::Known && self.failures >= KNOWN_MAX_FAILURES;
+        has_failed && self.lost_until <= now
     }
 
     /// Dial priority. An mDNS peer that has failed is demoted, because a LAN attacker can invent

@@ -179,7 +179,7 @@ fn connected_peers_are_not_dialed() {
             .due(ms(99_999), 0, &[], |other| *other == peer)
             .is_empty()
     );
-    assert!(dialer.is_manual(&peer));
+    assert!(dialer.leads_to(Source::Manual, &peer));
     dialer.ended(ms(100_000), &peer, DisconnectReason::Lost);
     assert!(dialer.due(ms(100_999), 0, &[], |_| false).is_empty());
     assert_eq!(dialer.due(ms(101_000), 0, &[], |_| false).len(), 1);

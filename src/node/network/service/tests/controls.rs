@@ -170,10 +170,13 @@ fn rejected_node_is_meeting_its_peer_until_the_list_expires() {
     until("the node is rejected", || {
         new.warns("closes the connection")
     });
-    assert!(new.network.diagnosis().is_meeting_peers);
+    let is_waiting = || new.network.sync_progress(new.chain.reader()).connecting;
+    assert!(is_waiting());
 
     assert!(lease(Duration::ZERO));
     until("the list has expired", || new.has_exactly(&[&old]));
+    old.mine(1, 0);
+    until("the wait ends", || !is_waiting());
     assert!(!lease(TIMEOUT));
     old.allow(&[]);
     assert!(lease(TIMEOUT));

@@ -233,7 +233,7 @@ fn both_nodes_report_the_offset_of_a_wrong_clock_until_it_is_corrected() {
 }
 
 #[test]
-fn sync_of_recent_blocks_takes_no_snapshot_per_block() {
+fn recent_blocks_are_downloaded_in_batches() {
     const BLOCKS: u32 = 600;
     let a = Node::with_peers(&[]);
     a.mine(BLOCKS, 0);
@@ -243,10 +243,42 @@ fn sync_of_recent_blocks_takes_no_snapshot_per_block() {
         .store(a.chain.reader().tip().header.time.into(), Ordering::Relaxed);
     let b = Node::over(chain, None, |config| config.peers = vec![a.address()]);
     until("the sync ends", || b.tip() == a.tip());
-    assert!(
-        b.chain.reader().tip_change_count() > (BLOCKS / 2).into(),
-        "the blocks are recent"
-    );
-    let snapshots = b.network.counters().snapshots.load(Ordering::Relaxed);
-    assert!(snapshots < (BLOCKS / 6).into(), "{snapshots}");
+    // In unit tests, a batch has three blocks.
+    let changes = b.chain.reader().tip_change_count();
+    assert!(changes < (BLOCKS / 2).into(), "{changes}");
+}
+
+#[test]
+fn download_of_a_long_fork_names_the_peer_and_the_blocks_at_stake() {
+    let [a, b] = [(); 2].map(|()| Node::with_peers(&[]));
+    a.mine(300, 1);
+    b.mine(299, 2);
+    a.shape("*,bandwidth=80kbit");
+    b.runtime
+        .block_on(b.network.add_peer(&a.address()))
+        .unwrap();
+    until("the loser warns", || {
+        b.warns("from 127.0.0.1:") && b.warns("is replacing 299 blocks")
+    });
+    assert!(b.network.sync_progress(b.chain.reader()).pauses_mining());
+    a.network.set_links(Vec::new(), None).unwrap();
+    until("the warning ends", || {
+        b.tip() == a.tip() && !b.warns("is replacing")
+    });
+}
+
+#[test]
+fn wait_at_the_start_ends_if_the_peer_is_absent_or_the_node_has_a_chain() {
+    let closed = Node::isolated();
+    let rejected = Node::with_peers(&[&closed]);
+    rejected.mine(1, 0);
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let alone = Node::start(None, |config| {
+        config.peers = vec![silent.local_addr().unwrap().to_string()]
+    });
+    for node in [rejected, alone] {
+        until("the wait ends", || {
+            !node.network.sync_progress(node.chain.reader()).connecting
+        });
+    }
 }

@@ -453,7 +453,7 @@ fn peer_relaying_a_withheld_block_still_serves_its_own_chain() {
     assert_eq!(sim.tip(), (6, longer[5].hash()));
 }
 
-/// P16: an unproven claim counts for at most 15 s, and only until the first stall.
+/// P16: an unproven claim counts only until the first stall.
 ///
 /// Covers scenario P16.
 #[test]

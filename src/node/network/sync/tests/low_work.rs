@@ -165,6 +165,58 @@ fn most_work_chain_wins_across_many_responses() {
     assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
 }
 
+#[test]
+fn node_is_behind_during_the_whole_presync_of_a_long_fork() {
+    let mut sim = World::scripted(flat());
+    sim.own(&branch(&[], 1, 12_100));
+    let peer = sim.connect(&branch(&[], 2, 12_101), Behaviour::Honest);
+    sim.peer(peer).delay = 1_900;
+    for second in 1..24 {
+        sim.run(second * 1_000);
+        assert!(sim.sync().blocks_behind() > 12_000, "second {second}");
+    }
+    sim.disconnect(peer);
+    assert!(!sim.sync().is_syncing());
+}
+
+#[test]
+fn one_peer_presyncs_a_chain_and_another_takes_over_when_it_leaves() {
+    let (ours, theirs) = (branch(&[], 1, 5_000), branch(&[], 2, 5_100));
+    for leaves in [false, true] {
+        let mut sim = World::scripted(flat());
+        sim.own(&ours);
+        let peers = [(); 5].map(|()| sim.connect(&theirs, Behaviour::Honest));
+        sim.peer(peers[0]).delay = 1_000;
+        sim.run(1_500);
+        if leaves {
+            sim.disconnect(peers[0]);
+        }
+        sim.run(120_000);
+        assert_eq!(sim.tip().0, 5_100);
+        let sent = peers[leaves.into()..]
+            .iter()
+            .map(|peer| sim.peer(*peer).headers_sent);
+        assert_eq!(sent.sum::<usize>(), 2 * theirs.len());
+    }
+}
+
+#[test]
+fn false_claims_stop_counting_until_a_claim_is_proven() {
+    let (ours, claimed) = (branch(&[], 1, 20), branch(&[], 2, 90));
+    let mut sim = World::scripted(flat());
+    sim.own(&ours[..10]);
+    let counts = |sim: &mut World| {
+        let peer = sim.connect(&claimed, Behaviour::Silent);
+        let is_syncing = sim.sync().is_syncing();
+        sim.disconnect(peer);
+        is_syncing
+    };
+    assert_eq!((0..20).filter(|_| counts(&mut sim)).count(), 8);
+    sim.connect(&ours, Behaviour::Honest);
+    sim.run(5_000);
+    assert!(!sim.sync().is_syncing() && counts(&mut sim));
+}
+
 /// Newly mined blocks with unknown parents must not restart a presync.
 #[test]
 fn block_announcements_do_not_restart_presync() {

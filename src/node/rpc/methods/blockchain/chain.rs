@@ -45,7 +45,7 @@ pub(crate) static METHODS: &[Method] = &[
         result: "{\"chain\": \"str\", \"chainid\": \"hex\", \"blocks\": n, \"headers\": n, \
 \"bestblockhash\": \"hex\", \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"time\": \
 n, \"mediantime\": n, \"verificationprogress\": n, \"initialblockdownload\": true|false, \
-\"sync\": {\"state\": \"str\", \"height\": n, \"target\": n}, \
+\"sync\": {\"state\": \"str\", \"height\": n, \"target\": n, \"connecting\": true|false, \"undelivered\": true|false}, \
 \"chainwork\": \"hex\", \"size_on_disk\": n, \"pruned\": false, \"warnings\": [\"str\", ...]} \
 (object)",
         run: getblockchaininfo,
@@ -168,10 +168,7 @@ fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
 
 fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> GetBlockchainInfo {
     let best = reader.best_header();
-    let sync = match &call.context.network {
-        Some(network) => network.sync_progress(reader),
-        None => SyncProgress::offline(reader),
-    };
+    let sync = SyncProgress::with(call.context.network.as_ref(), reader);
     GetBlockchainInfo {
         chain: reader.spec().name.clone(),
         chainid: reader.spec().chain_id(),

@@ -12,7 +12,7 @@ use serde_json::{Number, Value, json};
 
 use super::consistent_read::read_at_tip;
 use super::network::warnings;
-use crate::chain::{BlockAccepted, SubmitError, Tip};
+use crate::chain::{BlockAccepted, PreparedBlock, SubmitError, Tip};
 use crate::miner::{CoinbaseReserve, HashRate, WorkerInfo};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::core_types;
@@ -93,7 +93,11 @@ pub(crate) static METHODS: &[Method] = &[
         name: "submitblock",
         params: &[
             required("hexdata", Kind::Text, "The hex-encoded block"),
-            optional("dummy", Kind::Text, "Ignored; reserved by BIP22"),
+            optional(
+                "dummy",
+                Kind::Text,
+                "Quarry: \"batch\" returns before the block is synced to disk. Other values are ignored",
+            ),
         ],
         description: "Submits a new block.",
         result: "null if the block was accepted, or \"str\" (string) the BIP22 result, such as \
@@ -255,7 +259,11 @@ fn submitblock(call: &Call<'_>) -> RpcResult {
     const FAILED: &str = "Block decode failed";
     let block: Block = decode_prefix(&call.args.required_hex("hexdata", FAILED)?, FAILED)?;
     let is_empty = block.transactions.is_empty();
-    match call.context.chain.submit_block_blocking(block) {
+    let mut block = PreparedBlock::received(block.into());
+    if call.args.text("dummy") == Some("batch") {
+        block = block.defer_sync();
+    }
+    match call.context.chain.submit_prepared_blocking(block) {
         Err(SubmitError::Invalid(RuleError::CoinbaseMissing)) if is_empty => Ok(json!(EMPTY_BLOCK)),
         Ok(BlockAccepted::NewTip { .. }) => Ok(Value::Null),
         Ok(BlockAccepted::SideBranch { .. }) => Ok(json!("inconclusive")),
