@@ -213,10 +213,14 @@ chaos-network: #- Random walks on node processes: SEEDS (20) of STEPS (250) from
 	  QUARRY_CHAOS_JOBS=$(or $(JOBS),5) QUARRY_CHAOS_LOG='$(LOG)' \
 	  $(TEST_CARGO) test $(TEST_BUILD) --test chaos -- --nocapture --test-threads 1 _walk_
 
+# Without user namespaces, as on macOS, the walks stay on loopback.
+WALK = python3 -B tests/payments/walk.py
+WALK_ON_LAN = $(if $(shell unshare -rn ip link 2>/dev/null),unshare -rn $(WALK) --lan,$(WALK))
+
 chaos-payments: #- Pay through the command line on the release binary: SEEDS (20) random walks of PAYMENTS (500) from seed FIRST (1), JOBS (3) at once; then four miners
 	@deploy/setup tests
 	$(CARGO) build --release --locked
-	python3 -B tests/payments/walk.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" --seeds $(or $(SEEDS),20) \
+	$(WALK_ON_LAN) --quarry "$(CARGO_TARGET_DIR)/release/quarry" --seeds $(or $(SEEDS),20) \
 	  --payments $(or $(PAYMENTS),500) --first $(or $(FIRST),1) --jobs $(or $(JOBS),3)
 	python3 -B tests/payments/miners.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" --payments 1000
 

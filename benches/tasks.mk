@@ -30,7 +30,7 @@ bench-sync: #- Time initial block download from one peer; QUARRY_BITCOIND adds B
 	@deploy/setup
 	QUARRY_BENCH="$(or $(QUARRY_BENCH),sync long-sync)" $(CARGO) bench --profile release --locked --bench import
 
-bench-long-life: #- Join a year of blocks, move a wallet and restart beside forks; ARGS="--part join" selects parts, QUARRY_BEFORE adds an older binary
+bench-long-life: #- Join a year of blocks and a fresh chain, move a wallet and restart beside forks; ARGS="--part join" selects parts, QUARRY_BEFORE adds an older binary
 	@deploy/setup
 	$(CARGO) build --release --locked
 	python3 -B benches/long_chain/life.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)

@@ -1,4 +1,4 @@
-"""Builds chains of empty blocks, ten seconds apart, on regtest's genesis block."""
+"""Builds chains of empty blocks, by default ten seconds apart, on regtest's genesis block."""
 
 import hashlib
 import itertools
@@ -33,6 +33,8 @@ class Miner:
     halving_interval: int
     # Distinguishes the blocks of miners who share a script.
     tag: int = field(default=0, kw_only=True)
+    first_time: int = field(default=FIRST_TIME, kw_only=True)
+    blocks_per_second: float = field(default=0.1, kw_only=True)
 
     def subsidy(self, height: int) -> int:
         return 50 * COIN >> height // self.halving_interval
@@ -40,16 +42,23 @@ class Miner:
     def coinbase(self, height: int) -> bytes:
         # BIP34 wants the shortest push: OP_1 to OP_16, or a number with room for its sign.
         push = with_length(height.to_bytes((height.bit_length() + 8) // 8, "little"))
-        script_sig = (push if height > 16 else bytes([0x50 + height])) + bytes([self.tag])
-        only_input = bytes(32) + u32(0xFFFFFFFF) + with_length(script_sig) + u32(0xFFFFFFFF)
-        only_output = self.subsidy(height).to_bytes(8, "little") + with_length(self.script)
+        script_sig = (push if height > 16 else bytes([0x50 + height])) + bytes(
+            [self.tag]
+        )
+        only_input = (
+            bytes(32) + u32(0xFFFFFFFF) + with_length(script_sig) + u32(0xFFFFFFFF)
+        )
+        only_output = self.subsidy(height).to_bytes(8, "little") + with_length(
+            self.script
+        )
         return u32(1) + b"\x01" + only_input + b"\x01" + only_output + u32(0)
 
     def blocks(self, parent: str, heights: range) -> Iterator[bytes]:
         previous = bytes.fromhex(parent)[::-1]
         for height in heights:
             coinbase = self.coinbase(height)
-            fixed = u32(4) + previous + sha256d(coinbase) + u32(FIRST_TIME + 10 * height, BITS)
+            time = self.first_time + round(height / self.blocks_per_second)
+            fixed = u32(4) + previous + sha256d(coinbase) + u32(time, BITS)
             # Every second nonce meets the target.
             for nonce in itertools.count():
                 previous = sha256d(fixed + u32(nonce))
@@ -63,7 +72,9 @@ class Miner:
         for height, block in enumerate(self.blocks(GENESIS, range(1, length + 1)), 1):
             yield block
             if height * stale % length < stale:
-                yield from rival.blocks(block[4:36][::-1].hex(), range(height, height + 1))
+                yield from rival.blocks(
+                    block[4:36][::-1].hex(), range(height, height + 1)
+                )
 
 
 def write(path: Path, magic: bytes, blocks: Iterable[bytes]) -> None:

@@ -5,6 +5,7 @@ import signal
 import time
 from pathlib import Path
 
+from lan import Lan
 from ledger import NOBODY, Ledger
 from nodes import Node, Wallet, wait_for
 
@@ -14,8 +15,10 @@ MAX_BLOCK_WORK = 2**19
 
 
 class Network:
-    def __init__(self, binary: str, path: Path) -> None:
-        self.binary, self.ledger = binary, Ledger()
+    def __init__(self, binary: str, path: Path, lan: Lan | None) -> None:
+        self.binary, self.lan, self.ledger = binary, lan, Ledger()
+        # Also those that have left, or that were never a part of the network.
+        self.created: list[Node] = []
         self.paths = (path / str(number) for number in itertools.count(1))
         # Running nodes are linked if they are on the same side.
         self.sides: dict[Node, int] = {}
@@ -24,8 +27,19 @@ class Network:
         path = next(self.paths)
         return path.with_name(f"{wallet.name}-{path.name}")
 
+    def create(self, wallet: Wallet) -> Node:
+        host = self.lan.add() if self.lan else None
+        self.created.append(Node(self.binary, self.new_path(wallet), wallet, host))
+        return self.created[-1]
+
+    def close(self) -> None:
+        for node in self.created:
+            node.close()
+        if self.lan:
+            self.lan.close()
+
     def add(self, wallet: Wallet, side: int = 0) -> Node:
-        node = Node(self.binary, self.new_path(wallet), wallet)
+        node = self.create(wallet)
         self.sides[node] = side
         return node
 
@@ -33,11 +47,13 @@ class Network:
         return [node for node in self.sides if node.process]
 
     def group(self, node: Node) -> list[Node]:
-        return [other for other in self.running() if self.sides[other] == self.sides[node]]
+        return [
+            other for other in self.running() if self.sides[other] == self.sides[node]
+        ]
 
     def start(self, node: Node) -> None:
         """Starts a node without links, and reads the blocks that it mined while it was stopped."""
-        node.start("--no-mine", "--allow-peer=none")
+        node.start("--hash-rate=0", f"--mining-address={NOBODY}", "--allow-peer=none")
         self.ledger.read_blocks(node, node.tip())
 
     def stop(self, node: Node, how: signal.Signals = signal.SIGTERM) -> None:
@@ -50,7 +66,9 @@ class Network:
             # Only one end of each link dials.
             ends = [(it, it.multiaddr) for it in nodes[:index]]
             ends += [(it, it.peer_id) for it in nodes[index + 1 :]]
-            node.rpc("setallowedpeers", [end for it, end in ends if it in self.group(node)])
+            node.rpc(
+                "setallowedpeers", [end for it, end in ends if it in self.group(node)]
+            )
 
     def link(self, sides: dict[Node, int] | None = None) -> None:
         """Moves nodes to other sides, and waits until each side has synced."""
@@ -59,7 +77,9 @@ class Network:
 
         def is_linked(node: Node) -> bool:
             peers = {peer["peerid"] for peer in node.rpc("getpeerinfo")}
-            return peers == {other.peer_id for other in self.group(node) if other is not node}
+            return peers == {
+                other.peer_id for other in self.group(node) if other is not node
+            }
 
         wait_for("the links to change", lambda: all(map(is_linked, self.running())))
         for node in {self.sides[node]: node for node in self.running()}.values():
@@ -73,7 +93,10 @@ class Network:
         group = self.group(node)
         wait_for(
             f"the peers of {node} to sync",
-            lambda: len({other.rpc("getblockchaininfo")["chainwork"] for other in group}) == 1,
+            lambda: (
+                len({other.rpc("getblockchaininfo")["chainwork"] for other in group})
+                == 1
+            ),
         )
         for other in group:
             self.ledger.read_blocks(other, other.tip())

@@ -1,4 +1,4 @@
-"""Runs the command line and the node of one data directory, on loopback."""
+"""Runs the command line and the node of one data directory, on loopback or on a host of a LAN."""
 
 import base64
 import http.client
@@ -10,11 +10,13 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 from dataclasses import dataclass, field
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
+
+from lan import Host
 
 # Seconds for any one command or condition. This exceeds the wallet's rebroadcast interval.
 TIMEOUT = 150
@@ -27,7 +29,9 @@ EASED_RULES = {
     "target_spacing": "1",
     "half_life": "10",
 }
-LOOPBACK = [f"--{flag}=127.0.0.1:0" for flag in ["listen", "rpc-listen", "explorer-listen"]]
+LOOPBACK = [
+    f"--{flag}=127.0.0.1:0" for flag in ["listen", "rpc-listen", "explorer-listen"]
+]
 
 stopping = threading.Event()
 
@@ -70,8 +74,11 @@ class Wallet:
 class Node:
     """A data directory with one wallet, and its node process while that runs."""
 
-    def __init__(self, binary: str, path: Path, wallet: Wallet) -> None:
-        self.binary, self.wallet = binary, wallet
+    def __init__(
+        self, binary: str, path: Path, wallet: Wallet, host: Host | None = None
+    ) -> None:
+        self.binary, self.wallet, self.host = binary, wallet, host
+        self.variables: dict[str, str] = {}
         self.process: subprocess.Popen[str] | None = None
         self.children: list[subprocess.Popen[str]] = []
         self.use_new_directory(path)
@@ -87,24 +94,42 @@ class Node:
             spec = re.sub(rf"(?m)^{key} = .*", f"{key} = {value}", spec)
         (path / "network.toml").write_text(spec)
 
-    def spawn(self, *words: str, output: Any = subprocess.PIPE) -> subprocess.Popen[str]:
+    def spawn(
+        self, *words: str, output: Any = subprocess.PIPE
+    ) -> subprocess.Popen[str]:
         pause(0)
-        env = {key: value for key, value in os.environ.items() if not key.startswith("QUARRY_")}
+        env = {
+            key: value
+            for key, value in os.environ.items()
+            if not key.startswith("QUARRY_")
+        }
         env["QUARRY_TEST_LIMITS"] = os.environ.get("QUARRY_TEST_LIMITS", "")
         if self.wallet.passphrase:
             env["QUARRY_PASSPHRASE"] = self.wallet.passphrase
         command = [self.binary, f"--datadir={self.path}", *words]
-        child = subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=output, stderr=output, env=env, text=True
-        )
-        self.children = [child, *(other for other in self.children if other.returncode is None)]
+        env |= self.variables
+        with self.host.entered() if self.host else nullcontext():
+            child = subprocess.Popen(
+                command,
+                stdin=subprocess.PIPE,
+                stdout=output,
+                stderr=output,
+                env=env,
+                text=True,
+            )
+        self.children = [
+            child,
+            *(other for other in self.children if other.returncode is None),
+        ]
         return child
 
     def run(self, *words: str, stdin: str = "") -> str:
         child = self.spawn(*words)
         output, errors = child.communicate(stdin, TIMEOUT)
         if child.returncode != 0:
-            raise Failure(f"`{' '.join(words)}` failed on {self}: {output}{errors}".strip())
+            raise Failure(
+                f"`{' '.join(words)}` failed on {self}: {output}{errors}".strip()
+            )
         return output
 
     def json(self, *words: str) -> Any:
@@ -114,12 +139,15 @@ class Node:
         self.wallet.addresses.append(self.json("create-wallet")["address"])
 
     def start(self, *flags: str) -> None:
+        place = [] if self.host else ["--no-mdns", *LOOPBACK]
         with (self.path / "node.log").open("a") as log:
-            process = self.process = self.spawn("up", "--no-mdns", *LOOPBACK, *flags, output=log)
+            process = self.process = self.spawn("up", *place, *flags, output=log)
 
         def is_ready() -> bool:
             if process.poll() is not None:
-                raise Failure(f"{self} exited with {process.returncode}; see its node.log")
+                raise Failure(
+                    f"{self} exited with {process.returncode}; see its node.log"
+                )
             with suppress(FileNotFoundError):
                 self.info = parse((self.path / "eased/node.json").read_text())
                 # A killed node leaves its file behind.
@@ -127,10 +155,13 @@ class Node:
             return False
 
         wait_for(f"{self} to start", is_ready)
-        self.cookie = base64.b64encode((self.path / "eased/.cookie").read_bytes().strip()).decode()
+        self.cookie = base64.b64encode(
+            (self.path / "eased/.cookie").read_bytes().strip()
+        ).decode()
         info = self.rpc("getnodeinfo")
         self.peer_id: str = info["peerid"]
-        self.multiaddr = f"/ip4/127.0.0.1/tcp/{info['p2p'].split(':')[1]}/p2p/{self.peer_id}"
+        ip = self.host.address if self.host else "127.0.0.1"
+        self.multiaddr = f"/ip4/{ip}/tcp/{info['p2p'].split(':')[1]}/p2p/{self.peer_id}"
 
     def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
         if self.process:
@@ -145,10 +176,23 @@ class Node:
             child.wait()
         self.process = None
 
+    def connect(self, server: str) -> "closing[http.client.HTTPConnection]":
+        connection = http.client.HTTPConnection(self.info[server], timeout=TIMEOUT)
+        with self.host.entered() if self.host else nullcontext():
+            connection.connect()
+        return closing(connection)
+
+    def is_ready(self) -> bool:
+        with self.connect("explorer") as connection:
+            connection.request("GET", "/ready")
+            return connection.getresponse().status == http.client.OK
+
     def rpc(self, method: str, *params: object) -> Any:
         request = json.dumps({"id": 0, "method": method, "params": params})
-        with closing(http.client.HTTPConnection(self.info["rpc"], timeout=TIMEOUT)) as connection:
-            connection.request("POST", "/", request, {"Authorization": f"Basic {self.cookie}"})
+        with self.connect("rpc") as connection:
+            connection.request(
+                "POST", "/", request, {"Authorization": f"Basic {self.cookie}"}
+            )
             response = parse(connection.getresponse().read())
         if response.get("error"):
             raise Failure(f"{method} failed on {self}: {response['error']}")
@@ -156,7 +200,9 @@ class Node:
 
     def tip(self) -> str:
         """The tip of the running node, or else of the stored chain."""
-        return str(self.rpc("getbestblockhash") if self.process else self.json("status")["tip"])
+        return str(
+            self.rpc("getbestblockhash") if self.process else self.json("status")["tip"]
+        )
 
     def header(self) -> Any:
         return self.rpc("getblockheader", self.tip())
