@@ -42,15 +42,9 @@ class Miner:
     def coinbase(self, height: int) -> bytes:
         # BIP34 wants the shortest push: OP_1 to OP_16, or a number with room for its sign.
         push = with_length(height.to_bytes((height.bit_length() + 8) // 8, "little"))
-        script_sig = (push if height > 16 else bytes([0x50 + height])) + bytes(
-            [self.tag]
-        )
-        only_input = (
-            bytes(32) + u32(0xFFFFFFFF) + with_length(script_sig) + u32(0xFFFFFFFF)
-        )
-        only_output = self.subsidy(height).to_bytes(8, "little") + with_length(
-            self.script
-        )
+        script_sig = (push if height > 16 else bytes([0x50 + height])) + bytes([self.tag])
+        only_input = bytes(32) + u32(0xFFFFFFFF) + with_length(script_sig) + u32(0xFFFFFFFF)
+        only_output = self.subsidy(height).to_bytes(8, "little") + with_length(self.script)
         return u32(1) + b"\x01" + only_input + b"\x01" + only_output + u32(0)
 
     def blocks(self, parent: str, heights: range) -> Iterator[bytes]:
@@ -72,9 +66,7 @@ class Miner:
         for height, block in enumerate(self.blocks(GENESIS, range(1, length + 1)), 1):
             yield block
             if height * stale % length < stale:
-                yield from rival.blocks(
-                    block[4:36][::-1].hex(), range(height, height + 1)
-                )
+                yield from rival.blocks(block[4:36][::-1].hex(), range(height, height + 1))
 
 
 def write(path: Path, magic: bytes, blocks: Iterable[bytes]) -> None:

@@ -23,31 +23,17 @@ class Quarry:
         # The node would shorten a file named node.log.
         self.log = path / "stderr.log"
         self.command = [binary, "--datadir", str(path)]
-        spec = self.run("--chain", "regtest", "chain", "show").replace(
-            '"regtest"', '"long"'
-        )
-        spec = spec.replace(
-            "halving_interval = 150", f"halving_interval = {HALVING_INTERVAL}"
-        )
+        spec = self.run("--chain", "regtest", "chain", "show").replace('"regtest"', '"long"')
+        spec = spec.replace("halving_interval = 150", f"halving_interval = {HALVING_INTERVAL}")
         (path / "network.toml").write_text(spec)
 
     def run(self, *words: str) -> str:
-        return subprocess.check_output(
-            [*self.command, "--log-level=error", *words], text=True
-        )
+        return subprocess.check_output([*self.command, "--log-level=error", *words], text=True)
 
     @contextmanager
     def up(self, *more: str) -> Iterator[Node]:
-        flags = [
-            "--no-mine",
-            "--no-mdns",
-            "--listen=127.0.0.1:0",
-            "--explorer-listen=127.0.0.1:0",
-        ]
-        command, cookie = (
-            [*self.command, "up", *flags, *more],
-            self.path / "long/.cookie",
-        )
+        flags = ["--no-mine", "--no-mdns", "--listen=127.0.0.1:0", "--explorer-listen=127.0.0.1:0"]
+        command, cookie = ([*self.command, "up", *flags, *more], self.path / "long/.cookie")
         with self.log.open("wb") as log:
             try:
                 with running(command, "--rpc-listen=127.0.0.1:", cookie, log) as node:
@@ -78,9 +64,7 @@ class Quarry:
             self.run("import-blocks", str(file))
 
     def disk(self, pattern: str) -> str:
-        return (
-            f"{sum(file.stat().st_size for file in self.path.glob(pattern)) >> 20} MiB"
-        )
+        return f"{sum(file.stat().st_size for file in self.path.glob(pattern)) >> 20} MiB"
 
 
 def report(what: str, result: str) -> None:

@@ -27,9 +27,7 @@ def join(binary: str, path: Path, length: int, *, moves_wallet: bool) -> None:
     """A new node syncs from a miner who has 1 % stale blocks, with a new wallet or the miner's."""
     source, new = Quarry(binary, path / "source"), Quarry(binary, path / "new")
     miner, balance = source.create_wallet(), 0
-    source.import_blocks(
-        f"import of {length} blocks", miner.chain(length, length // 100)
-    )
+    source.import_blocks(f"import of {length} blocks", miner.chain(length, length // 100))
     if not moves_wallet:
         (source.path / "wallet.json").unlink()
         new.create_wallet()
@@ -43,9 +41,7 @@ def join(binary: str, path: Path, length: int, *, moves_wallet: bool) -> None:
         with new.up("--peer", source.address()) as node:
             node.wait(lambda: node.call("getbestblockhash") == tip, pause=0.2)
             check_balance(node, balance)
-            report(
-                "joining, until the wallet answers", f"{time.monotonic() - start:.1f} s"
-            )
+            report("joining, until the wallet answers", f"{time.monotonic() - start:.1f} s")
             report("peak memory", node.peak())
             report("written", f"{node.statistic('io', 'write_bytes') / 1e9:.3f} GB")
         report("log", f"{new.log.stat().st_size / 2**20:.3f} MiB")
@@ -68,24 +64,16 @@ def fresh(binary: str, path: Path, length: int) -> None:
     sources = [Quarry(binary, path / name) for name in ["fresh", "old"]]
     for source, age in zip(sources, [0, 7 * 86_400], strict=True):
         start = int(time.time()) - age - length // 4
-        miner = Miner(
-            OTHER_SCRIPT, HALVING_INTERVAL, first_time=start, blocks_per_second=4
-        )
+        miner = Miner(OTHER_SCRIPT, HALVING_INTERVAL, first_time=start, blocks_per_second=4)
         source.import_blocks(
             f"import of {length} {source.path.name} blocks", miner.chain(length, 0)
         )
     rounds = [
-        [
-            sync_time(it, Quarry(binary, path / f"{it.path.name}{number}"), length)
-            for it in sources
-        ]
+        [sync_time(it, Quarry(binary, path / f"{it.path.name}{number}"), length) for it in sources]
         for number in range(FRESH_ROUNDS)
     ]
     new, old = map(statistics.median, zip(*rounds, strict=True))
-    report(
-        "CPU time of a sync, fresh and old",
-        f"{new:.2f} s, {old:.2f} s, ratio {new / old:.3f}",
-    )
+    report("CPU time of a sync, fresh and old", f"{new:.2f} s, {old:.2f} s, ratio {new / old:.3f}")
 
 
 def restart(quarry: Quarry, balance: int) -> tuple[float, float]:
@@ -109,32 +97,21 @@ def restarts(binary: str, path: Path, length: int, lost_length: int) -> None:
         miner = quarry.create_wallet()
         balance = sum(map(miner.subsidy, range(1, length + 1)))
         if lost:
-            alone, heights = (
-                Miner(miner.script, HALVING_INTERVAL, tag=2),
-                range(1, lost + 1),
-            )
-            quarry.import_blocks(
-                f"import of {lost} blocks", alone.blocks(GENESIS, heights)
-            )
+            alone, heights = (Miner(miner.script, HALVING_INTERVAL, tag=2), range(1, lost + 1))
+            quarry.import_blocks(f"import of {lost} blocks", alone.blocks(GENESIS, heights))
             restart(quarry, sum(map(miner.subsidy, heights)))
-        quarry.import_blocks(
-            f"import with {quarry.path.name}", miner.chain(length, stale)
-        )
+        quarry.import_blocks(f"import with {quarry.path.name}", miner.chain(length, stale))
         with quarry.up() as node:
             check_balance(node, balance)
             with timed("getchaintips"):
                 found = sum(tip["branchlen"] for tip in node.call("getchaintips"))
         if found != lost + stale:
-            raise SystemExit(
-                f"the side branches have {found} blocks, not {lost + stale}"
-            )
+            raise SystemExit(f"the side branches have {found} blocks, not {lost + stale}")
         # The next start flushes what the first load has left in the write-ahead log.
         with quarry.up() as node:
             check_balance(node, balance)
             node.wait_for_compactions()
-    rounds = [
-        [restart(quarry, balance) for quarry in datadirs] for _ in range(RESTARTS)
-    ]
+    rounds = [[restart(quarry, balance) for quarry in datadirs] for _ in range(RESTARTS)]
     for name, runs in zip(cases, zip(*rounds, strict=True), strict=True):
         cpu, peak = map(statistics.median, zip(*runs, strict=True))
         report(f"restart with {name}", f"{cpu:.3f} s of CPU time, {peak:.1f} MiB")
@@ -158,12 +135,7 @@ def main() -> None:
                 fresh(binary, Path(path), FRESH_BLOCKS // args.shrink)
             else:
                 is_moved = part == "moved-wallet"
-                join(
-                    binary,
-                    Path(path),
-                    month if is_moved else year,
-                    moves_wallet=is_moved,
-                )
+                join(binary, Path(path), month if is_moved else year, moves_wallet=is_moved)
 
 
 if __name__ == "__main__":

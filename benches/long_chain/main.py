@@ -42,13 +42,9 @@ def measure_without_node(original: Quarry, balance: int) -> None:
         shutil.copytree(original.path, path, dirs_exist_ok=True)
         quarry = Quarry(original.command[0], Path(path))
         with timed("first load of the wallet without a node"):
-            result = json.loads(
-                quarry.run("--json", "get-balance"), parse_float=Decimal
-            )
+            result = json.loads(quarry.run("--json", "get-balance"), parse_float=Decimal)
         if (found := result["balance"] * COIN) != balance:
-            raise SystemExit(
-                f"without a node, the wallet has {found} satoshis, not {balance}"
-            )
+            raise SystemExit(f"without a node, the wallet has {found} satoshis, not {balance}")
         time_commands(quarry, "without a node")
 
 
@@ -72,10 +68,7 @@ def measure(quarry: Quarry, length: int) -> None:
     start = time.monotonic()
     with quarry.up() as node:
         check_balance(node, balance)
-        report(
-            "from a restart until the wallet answers",
-            f"{time.monotonic() - start:.2f} s",
-        )
+        report("from a restart until the wallet answers", f"{time.monotonic() - start:.2f} s")
         time_commands(quarry, "with a node")
         read_headers(node, length)
         report("peak memory with the wallet", node.peak())
@@ -93,9 +86,7 @@ def measure(quarry: Quarry, length: int) -> None:
 def read_headers(node: Node, length: int) -> None:
     """Reads 20,000 headers from all over the chain, which fills the node's block cache."""
     for first in range(200):
-        hashes = node.batch(
-            "getblockhash", [[at] for at in range(first, length, length // 100)]
-        )
+        hashes = node.batch("getblockhash", [[at] for at in range(first, length, length // 100)])
         node.batch("getblockheader", [[one] for one in hashes])
 
 
@@ -113,14 +104,7 @@ def measure_core(binary: str, path: Path, length: int) -> None:
     file, cookie = path / "regtest.dat", path / "regtest/.cookie"
     blocks = Miner(OTHER_SCRIPT, 150).blocks(GENESIS, range(1, length + 1))
     write(file, bytes.fromhex("fabfb5da"), blocks)
-    command = [
-        binary,
-        "-regtest",
-        f"-datadir={path}",
-        "-listen=0",
-        "-connect=0",
-        "-dnsseed=0",
-    ]
+    command = [binary, "-regtest", f"-datadir={path}", "-listen=0", "-connect=0", "-dnsseed=0"]
     command += ["-checkblockindex=0", "-checkmempool=0"]
     with running([*command, f"-loadblock={file}"], "-rpcport=", cookie) as node:
         node.wait(lambda: node.call("getblockcount") == length)
@@ -140,9 +124,7 @@ def main() -> None:
         print(f"{length} blocks")
         with tempfile.TemporaryDirectory() as path:
             measure(Quarry(args.quarry, Path(path)), length)
-            if length == args.lengths[0] and (
-                bitcoind := os.environ.get("QUARRY_BITCOIND")
-            ):
+            if length == args.lengths[0] and (bitcoind := os.environ.get("QUARRY_BITCOIND")):
                 measure_core(bitcoind, Path(path), length)
 
 

@@ -25,8 +25,7 @@ class Node:
     def batch(self, method: str, params: list[list[Any]]) -> list[Any]:
         calls = [{"id": 0, "method": method, "params": one} for one in params]
         headers = {
-            "Authorization": "Basic "
-            + base64.b64encode(self.cookie.read_bytes().strip()).decode(),
+            "Authorization": "Basic " + base64.b64encode(self.cookie.read_bytes().strip()).decode(),
             "Content-Type": "application/json",
         }
         url = f"http://127.0.0.1:{self.port}/"
@@ -49,9 +48,7 @@ class Node:
                 if is_done():
                     return
             time.sleep(pause)
-        raise SystemExit(
-            f"the node has stopped or does not answer: {self.process.args!r}"
-        )
+        raise SystemExit(f"the node has stopped or does not answer: {self.process.args!r}")
 
     def wait_for_compactions(self) -> None:
         """Waits for two seconds in which the node writes next to nothing."""
@@ -79,9 +76,7 @@ def running(
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     null, command = subprocess.DEVNULL, [*command, f"{port_flag}{port}"]
-    with subprocess.Popen(
-        command, stdin=null, stdout=log or null, stderr=log
-    ) as process:
+    with subprocess.Popen(command, stdin=null, stdout=log or null, stderr=log) as process:
         try:
             node = Node(process, port, cookie)
             node.wait(lambda: node.call("getblockcount") >= 0)

@@ -48,9 +48,7 @@ def run(*words: str) -> str:
     return subprocess.run(words, check=True, capture_output=True, text=True).stdout
 
 
-def sync(
-    quarry: list[str], rate: str, peers: list[Node], stall: bool
-) -> tuple[float, int]:
+def sync(quarry: list[str], rate: str, peers: list[Node], stall: bool) -> tuple[float, int]:
     """Returns the seconds and the bytes of a sync, during which the network goes on mining."""
     with ExitStack() as stack:
         hold = ["unshare", "-n", "sh", "-c", "echo; exec cat"]
@@ -76,13 +74,7 @@ def sync(
         run(*new, "up", "--detach", "--listen", "127.0.0.1", *flags)
         stack.callback(run, *new, "stop")
         stack.callback(peers[0].process.send_signal, signal.SIGCONT)
-        wait = [
-            *new,
-            "rpc",
-            "waitforblockheight",
-            str(target),
-            str(BLOCK_SECONDS * 1000),
-        ]
+        wait = [*new, "rpc", "waitforblockheight", str(target), str(BLOCK_SECONDS * 1000)]
         while json.loads(run(*wait))["height"] < target:
             if time.monotonic() - start > TIME_LIMIT:
                 raise SystemExit("the sync has not ended")
@@ -102,13 +94,7 @@ def measure(quarry: list[str], case: str) -> None:
         root = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         blocks = PaddingMiner(SCRIPT, 150, padding).blocks(GENESIS, range(1, count + 1))
         write(root / "blocks", bytes.fromhex("fabfb5da"), blocks)
-        run(
-            *quarry,
-            "--datadir",
-            str(root / "chain"),
-            "import-blocks",
-            str(root / "blocks"),
-        )
+        run(*quarry, "--datadir", str(root / "chain"), "import-blocks", str(root / "blocks"))
         peers = []
         for index in range(8):
             datadir = root / str(index)
@@ -121,10 +107,7 @@ def measure(quarry: list[str], case: str) -> None:
             peers.append(stack.enter_context(node))
         one_time, one_size = sync(quarry, rate, peers[:1], stall=False)
         print(f"{case}, one peer: {one_time:.1f} s, {one_size} bytes", flush=True)
-        for name, stall in (
-            ("eight peers", False),
-            ("eight, of which one stops", True),
-        ):
+        for name, stall in (("eight peers", False), ("eight, of which one stops", True)):
             seconds, size = sync(quarry, rate, peers, stall)
             ratios = f"time x {seconds / one_time:.3f}, bytes x {size / one_size:.3f}"
             print(f"{case}, {name}: {ratios}", flush=True)

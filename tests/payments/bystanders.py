@@ -15,21 +15,15 @@ FAKE_CLOCK = str(Path(__file__).parents[1] / "durability/fake_clock.c")
 def start(network: Network) -> Node:
     """Starts one of each kind. Returns the one whose clock is a day ahead."""
     names = ["keyed", "closed", "firewalled", "frozen", "early", "founder"]
-    keyed, closed, firewalled, frozen, early, founder = (
-        network.create(Wallet(it)) for it in names
-    )
+    keyed, closed, firewalled, frozen, early, founder = (network.create(Wallet(it)) for it in names)
     frozen.start("--no-mine")
-    keyed.start(
-        "--no-mine", f"--network-key-file={keyed.run('network-key', 'new').strip()}"
-    )
+    keyed.start("--no-mine", f"--network-key-file={keyed.run('network-key', 'new').strip()}")
     closed.start("--no-mine", "--allow-peer=none")
     assert firewalled.host and frozen.process
     firewalled.host.ip("rule add ipproto tcp blackhole")
     firewalled.start("--no-mine")
     library, offset = str(early.path / "clock.so"), early.path / "offset"
-    subprocess.run(
-        ["cc", "-shared", "-fPIC", "-o", library, FAKE_CLOCK, "-ldl"], check=True
-    )
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, FAKE_CLOCK, "-ldl"], check=True)
     offset.write_text("86400")
     early.variables = {"LD_PRELOAD": library, "CLOCK_FILE": str(offset)}
     early.start("--no-mine")

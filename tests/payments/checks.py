@@ -11,20 +11,14 @@ MAX_CHAINED_TRANSACTIONS = 25
 MAX_INPUTS = 600
 
 
-def available_coins(
-    payment: Payment, view: Chain, senders: dict[str, Node]
-) -> list[Coin]:
+def available_coins(payment: Payment, view: Chain, senders: dict[str, Node]) -> list[Coin]:
     """Coins that the wallet could certainly spend, in whichever order concurrent calls ran."""
-    unconfirmed = (
-        (payment.others | payment.mempool) - view.heights.keys() - {payment.txid}
-    )
+    unconfirmed = (payment.others | payment.mempool) - view.heights.keys() - {payment.txid}
     reserved = {point for txid in unconfirmed for point in view.inputs(txid)}
     own = {txid for txid in unconfirmed if senders.get(txid) is payment.node}
     # The mempool's limits cannot apply if the wallet's transactions have few relatives.
     ancestors = {ancestor for txid in own for ancestor in view.ancestry(txid)}
-    relatives = ancestors | {
-        txid for txid in unconfirmed if view.ancestry(txid) & ancestors
-    }
+    relatives = ancestors | {txid for txid in unconfirmed if view.ancestry(txid) & ancestors}
     if len(relatives) >= MAX_CHAINED_TRANSACTIONS - 1:
         own = set()
     with_change = {txid for txid in own & payment.mempool if not view.excludes(txid)}
@@ -35,13 +29,9 @@ def available_coins(
     ]
 
 
-def could_pay(
-    payment: Payment, view: Chain, senders: dict[str, Node], below: float
-) -> bool:
+def could_pay(payment: Payment, view: Chain, senders: dict[str, Node], below: float) -> bool:
     """Whether the available coins with an origin below a height covered the payment."""
-    values = [
-        it.value for it in available_coins(payment, view, senders) if it.origin < below
-    ]
+    values = [it.value for it in available_coins(payment, view, senders) if it.origin < below]
     return sum(sorted(values)[-MAX_INPUTS:]) >= payment.amount
 
 
@@ -56,23 +46,14 @@ def check_loss(ledger: Ledger, payment: Payment, senders: dict[str, Node]) -> No
         )
 
 
-def check_conflict(
-    chain: Chain, previous: Chain, txid: str, senders: dict[str, Node]
-) -> None:
+def check_conflict(chain: Chain, previous: Chain, txid: str, senders: dict[str, Node]) -> None:
     """A wallet on one machine never double-spends coins that no reorg has put in doubt."""
     node = senders[txid]
-    if any(
-        other is not node and other.wallet is node.wallet for other in senders.values()
-    ):
+    if any(other is not node and other.wallet is node.wallet for other in senders.values()):
         return
     for rival in chain.conflicts(txid):
-        if (
-            rival in previous.heights
-            or max(map(previous.origin, [txid, rival])) < math.inf
-        ):
-            raise Failure(
-                f"{node} has double-spent its own transaction: {txid} and {rival}"
-            )
+        if rival in previous.heights or max(map(previous.origin, [txid, rival])) < math.inf:
+            raise Failure(f"{node} has double-spent its own transaction: {txid} and {rival}")
 
 
 def check_report(chain: Chain, payment: Payment, senders: dict[str, Node]) -> None:
@@ -83,20 +64,14 @@ def check_report(chain: Chain, payment: Payment, senders: dict[str, Node]) -> No
     if payment.txid:
         transaction = chain.ledger.transactions[payment.txid]
         spent = sum(chain.coin(point).value for point in transaction.inputs)
-        if payment.result["fee"] or spent != sum(
-            value for _, value in transaction.outputs
-        ):
+        if payment.result["fee"] or spent != sum(value for _, value in transaction.outputs):
             raise Failure(f"a payment at fee rate 0 has paid a fee: {payment}")
         if not arrivals and Chain(chain.ledger, payment.tip).conflicts(payment.txid):
-            raise Failure(
-                f"a payment spends a coin that its chain had spent: {payment}"
-            )
+            raise Failure(f"a payment spends a coin that its chain had spent: {payment}")
     elif payment.result.get("error") == "Not enough funds!":
         view = Chain(chain.ledger, payment.tip)
         if could_pay(payment, view, senders, math.inf):
-            raise Failure(
-                f"a payment was rejected although the funds sufficed: {payment}"
-            )
+            raise Failure(f"a payment was rejected although the funds sufficed: {payment}")
 
 
 def history_errors(chain: Chain, node: Node, senders: dict[str, Node]) -> Iterator[str]:
@@ -110,24 +85,15 @@ def history_errors(chain: Chain, node: Node, senders: dict[str, Node]) -> Iterat
         is_explained = entry["state"] == "lost" and entry["reason"]
         if entry["txid"] in chain.heights:
             if entry["state"] != "confirmed":
-                raise Failure(
-                    f"the history of {node} denies a confirmed transaction: {entry}"
-                )
+                raise Failure(f"the history of {node} denies a confirmed transaction: {entry}")
         elif entry["state"] == "confirmed":
-            raise Failure(
-                f"the history of {node} confirms a missing transaction: {entry}"
-            )
+            raise Failure(f"the history of {node} confirms a missing transaction: {entry}")
         elif entry["direction"] != "received" and not is_explained:
             yield f"the history of {node} does not explain a loss: {entry}"
 
 
 def check_balance(chain: Chain, node: Node) -> None:
-    found, expected = (
-        satoshis(node.json("get-balance")["balance"]),
-        chain.balance(node.wallet.name),
-    )
+    found, expected = satoshis(node.json("get-balance")["balance"]), chain.balance(node.wallet.name)
     if found != expected:
         state = "running" if node.process else "stopped"
-        raise Failure(
-            f"the balance of {node} ({state}) is {found} satoshis instead of {expected}"
-        )
+        raise Failure(f"the balance of {node} ({state}) is {found} satoshis instead of {expected}")

@@ -40,17 +40,13 @@ class Host:
 
     def ip(self, *commands: str) -> None:
         with self.entered():
-            subprocess.run(
-                ["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True
-            )
+            subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
 
 
 class Lan:
     def __init__(self) -> None:
         self.hosts = [Host("")]
-        self.hosts[0].ip(
-            "link add switch type bridge mcast_snooping 0", "link set switch up"
-        )
+        self.hosts[0].ip("link add switch type bridge mcast_snooping 0", "link set switch up")
 
     def add(self) -> Host:
         number = len(self.hosts)

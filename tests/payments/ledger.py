@@ -49,10 +49,7 @@ class Ledger:
 
     def add(self, decoded: Any) -> str:
         inputs = [(it["txid"], it["vout"]) for it in decoded["vin"] if "txid" in it]
-        outputs = [
-            (it["scriptPubKey"]["address"], satoshis(it["value"]))
-            for it in decoded["vout"]
-        ]
+        outputs = [(it["scriptPubKey"]["address"], satoshis(it["value"])) for it in decoded["vout"]]
         self.transactions[decoded["txid"]] = Transaction(inputs, outputs)
         return str(decoded["txid"])
 
@@ -60,9 +57,7 @@ class Ledger:
         while tip and tip not in self.blocks:
             block = node.rpc("getblock", tip, 2)
             parent = block.get("previousblockhash")
-            self.blocks[tip] = Block(
-                block["height"], parent, [self.add(it) for it in block["tx"]]
-            )
+            self.blocks[tip] = Block(block["height"], parent, [self.add(it) for it in block["tx"]])
             tip = parent
 
     def read_mempool(self, node: Node) -> set[str]:
@@ -82,20 +77,14 @@ class Chain:
             _, tip, txids = ledger.blocks[tip]
             blocks.append(txids)
         self.height = len(blocks) - 1
-        self.heights = {
-            txid: at for at, txids in enumerate(reversed(blocks)) for txid in txids
-        }
-        self.spenders = {
-            point: txid for txid in self.heights for point in self.inputs(txid)
-        }
+        self.heights = {txid: at for at, txids in enumerate(reversed(blocks)) for txid in txids}
+        self.spenders = {point: txid for txid in self.heights for point in self.inputs(txid)}
         self.known_outputs: dict[str, list[Coin]] = {}
         # How often each pair of address and amount was paid, not counting change.
         self.arrivals: Counter[tuple[str, int]] = Counter()
         for txid in self.heights:
             sender = self.sender(txid)
-            paid = (
-                coin for coin in self.outputs(txid) if sender and coin.owner != sender
-            )
+            paid = (coin for coin in self.outputs(txid) if sender and coin.owner != sender)
             self.arrivals.update((coin.address, coin.value) for coin in paid)
 
     def inputs(self, txid: str) -> list[OutPoint]:
@@ -118,16 +107,12 @@ class Chain:
             for address, value in self.ledger.transactions[txid].outputs:
                 owner = self.ledger.owners.get(address, sender)
                 is_change = sender and owner == sender
-                origin = (
-                    self.origin(txid) if is_change else self.heights.get(txid, math.inf)
-                )
+                origin = self.origin(txid) if is_change else self.heights.get(txid, math.inf)
                 coins.append(Coin(owner, address, value, origin))
             self.known_outputs[txid] = coins
         return self.known_outputs[txid]
 
-    def unspent(
-        self, owner: str, unconfirmed: set[str]
-    ) -> Iterator[tuple[OutPoint, Coin]]:
+    def unspent(self, owner: str, unconfirmed: set[str]) -> Iterator[tuple[OutPoint, Coin]]:
         for txid in self.heights.keys() | unconfirmed:
             for index, coin in enumerate(self.outputs(txid)):
                 if coin.owner == owner and (txid, index) not in self.spenders:
@@ -151,9 +136,7 @@ class Chain:
 
     def conflicts(self, txid: str) -> set[str]:
         """The confirmed transactions that spend an input of this transaction or of an ancestor."""
-        points = (
-            point for ancestor in self.ancestry(txid) for point in self.inputs(ancestor)
-        )
+        points = (point for ancestor in self.ancestry(txid) for point in self.inputs(ancestor))
         return {self.spenders[point] for point in points if point in self.spenders}
 
     def excludes(self, txid: str) -> bool:

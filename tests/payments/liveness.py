@@ -19,9 +19,7 @@ def views(node: Node) -> dict[str, bool]:
     return {
         "status": status["sync"]["state"] != "synced",
         "/ready": not node.is_ready(),
-        "doctor": not node.json("doctor")["facts"]
-        .get("sync", "synced")
-        .startswith("synced"),
+        "doctor": not node.json("doctor")["facts"].get("sync", "synced").startswith("synced"),
         "miner": not status["mining"]["miner"]["running"],
     }
 
@@ -66,9 +64,7 @@ class LastPhase:
         if fault == "cut off":
             node.rpc("setallowedpeers", [])
         else:
-            node.process.send_signal(
-                signal.SIGSTOP if fault == "frozen" else signal.SIGKILL
-            )
+            node.process.send_signal(signal.SIGSTOP if fault == "frozen" else signal.SIGKILL)
 
     def visit(self, node: Node) -> None:
         """A visitor sends the headers of a much better chain, and leaves before its blocks."""
@@ -82,10 +78,7 @@ class LastPhase:
         visitor.rpc("setlinks", [{"peer": "*", "latency": 300}])
         self.network.sides[visitor] = self.network.sides[node]
         self.network.allow(self.network.running())
-        wait_for(
-            "the headers",
-            lambda: tip in [it["hash"] for it in node.rpc("getchaintips")],
-        )
+        wait_for("the headers", lambda: tip in [it["hash"] for it in node.rpc("getchaintips")])
         self.leave(visitor, self.visitor_fault)
         self.walk.steps["unfinished downloads"] += node.tip() != tip
         if self.visitor_fault == "frozen":
@@ -97,18 +90,13 @@ class LastPhase:
         # The amount exceeds every balance, so that the killed command cannot have paid.
         send = node.spawn("send", f"--to={NOBODY}", "--amount=20000000")
         assert send.stderr
-        was_downloading, waits = (
-            is_downloading(node),
-            "waiting" in send.stderr.readline(),
-        )
+        was_downloading, waits = is_downloading(node), "waiting" in send.stderr.readline()
         found = views(node) | {"send": waits}
         send.kill()
         if was_downloading and is_downloading(node):
             self.walk.steps["checks while behind"] += 1
             if not all(found.values()):
-                raise Failure(
-                    f"the parts of {node} disagree on whether it is behind: {found}"
-                )
+                raise Failure(f"the parts of {node} disagree on whether it is behind: {found}")
         node.rpc("sethashrate", 0)
 
     def open_to_lan(self, early: Node) -> None:
@@ -117,16 +105,11 @@ class LastPhase:
         ids = {node.peer_id for node in [*self.chosen, early]}
 
         def has_met(node: Node) -> bool:
-            return ids <= {
-                node.peer_id,
-                *(peer["peerid"] for peer in node.rpc("getpeerinfo")),
-            }
+            return ids <= {node.peer_id, *(peer["peerid"] for peer in node.rpc("getpeerinfo"))}
 
         wait_for("the nodes to meet by mDNS", lambda: all(map(has_met, self.chosen)))
         self.network.sync(self.chosen[0])
-        wait_for(
-            "the early node to sync", lambda: early.tip() in map(Node.tip, self.chosen)
-        )
+        wait_for("the early node to sync", lambda: early.tip() in map(Node.tip, self.chosen))
         early.rpc("generatetoaddress", 10, NOBODY)
 
     def extend(self, node: Node) -> None:
@@ -158,9 +141,7 @@ class LastPhase:
 
     def check_synced(self, node: Node) -> None:
         node.rpc("sethashrate", IDLE_RATE)
-        wait_for(
-            f"no part of {node} to be behind", lambda: not any(views(node).values())
-        )
+        wait_for(f"no part of {node} to be behind", lambda: not any(views(node).values()))
         node.rpc("sethashrate", 0)
 
     def add_new_node(self) -> None:

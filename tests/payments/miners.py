@@ -27,9 +27,7 @@ def connect(nodes: list[Node]) -> None:
         nodes[0].rpc("generatetoaddress", OLD_REWARDS, node.wallet.addresses[0])
         for peer in nodes[:index]:
             node.rpc("addnode", peer.multiaddr, "add")
-    wait_for(
-        "a full mesh", lambda: all(it.rpc("getconnectioncount") == 3 for it in nodes)
-    )
+    wait_for("a full mesh", lambda: all(it.rpc("getconnectioncount") == 3 for it in nodes))
     wait_for("the first sync", lambda: len({node.tip() for node in nodes}) == 1)
     # Those blocks are dated ahead of the clock. Blocks within that time would raise the difficulty.
     wait_for("the clock", lambda: time.time() >= nodes[0].header()["time"])
@@ -85,9 +83,7 @@ def main() -> None:
     stop_on_signals()
     ledger = Ledger()
     with ExitStack() as stack:
-        path = Path(
-            stack.enter_context(tempfile.TemporaryDirectory(prefix="quarry-miners-"))
-        )
+        path = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quarry-miners-")))
         nodes = [
             stack.enter_context(closing(Node(args.quarry, path / name, Wallet(name))))
             for name in ["alice", "bob", "carol", "dave"]
@@ -96,18 +92,10 @@ def main() -> None:
         ledger.owners |= {node.wallet.addresses[0]: node.wallet.name for node in nodes}
         payments = pay(nodes, ledger, args.payments)
         chain = final_chain(nodes, ledger, payments)
-    failed = [
-        it
-        for it in payments
-        if not it.txid or chain.arrivals[it.address, it.amount] != 1
-    ]
+    failed = [it for it in payments if not it.txid or chain.arrivals[it.address, it.amount] != 1]
     for payment in failed:
         print(f"Did not arrive exactly once: {payment}", file=sys.stderr)
-    stale = (
-        sum(block.height <= chain.height for block in ledger.blocks.values())
-        - chain.height
-        - 1
-    )
+    stale = sum(block.height <= chain.height for block in ledger.blocks.values()) - chain.height - 1
     print(
         f"{sum(bool(payment.txid) for payment in payments)} of {len(payments)} payments reported, "
         f"{len(payments) - len(failed)} arrived exactly once; "

@@ -47,9 +47,7 @@ class Network:
         return [node for node in self.sides if node.process]
 
     def group(self, node: Node) -> list[Node]:
-        return [
-            other for other in self.running() if self.sides[other] == self.sides[node]
-        ]
+        return [other for other in self.running() if self.sides[other] == self.sides[node]]
 
     def start(self, node: Node) -> None:
         """Starts a node without links, and reads the blocks that it mined while it was stopped."""
@@ -66,9 +64,7 @@ class Network:
             # Only one end of each link dials.
             ends = [(it, it.multiaddr) for it in nodes[:index]]
             ends += [(it, it.peer_id) for it in nodes[index + 1 :]]
-            node.rpc(
-                "setallowedpeers", [end for it, end in ends if it in self.group(node)]
-            )
+            node.rpc("setallowedpeers", [end for it, end in ends if it in self.group(node)])
 
     def link(self, sides: dict[Node, int] | None = None) -> None:
         """Moves nodes to other sides, and waits until each side has synced."""
@@ -77,9 +73,7 @@ class Network:
 
         def is_linked(node: Node) -> bool:
             peers = {peer["peerid"] for peer in node.rpc("getpeerinfo")}
-            return peers == {
-                other.peer_id for other in self.group(node) if other is not node
-            }
+            return peers == {other.peer_id for other in self.group(node) if other is not node}
 
         wait_for("the links to change", lambda: all(map(is_linked, self.running())))
         for node in {self.sides[node]: node for node in self.running()}.values():
@@ -93,10 +87,7 @@ class Network:
         group = self.group(node)
         wait_for(
             f"the peers of {node} to sync",
-            lambda: (
-                len({other.rpc("getblockchaininfo")["chainwork"] for other in group})
-                == 1
-            ),
+            lambda: len({other.rpc("getblockchaininfo")["chainwork"] for other in group}) == 1,
         )
         for other in group:
             self.ledger.read_blocks(other, other.tip())

@@ -29,9 +29,7 @@ EASED_RULES = {
     "target_spacing": "1",
     "half_life": "10",
 }
-LOOPBACK = [
-    f"--{flag}=127.0.0.1:0" for flag in ["listen", "rpc-listen", "explorer-listen"]
-]
+LOOPBACK = [f"--{flag}=127.0.0.1:0" for flag in ["listen", "rpc-listen", "explorer-listen"]]
 
 stopping = threading.Event()
 
@@ -74,9 +72,7 @@ class Wallet:
 class Node:
     """A data directory with one wallet, and its node process while that runs."""
 
-    def __init__(
-        self, binary: str, path: Path, wallet: Wallet, host: Host | None = None
-    ) -> None:
+    def __init__(self, binary: str, path: Path, wallet: Wallet, host: Host | None = None) -> None:
         self.binary, self.wallet, self.host = binary, wallet, host
         self.variables: dict[str, str] = {}
         self.process: subprocess.Popen[str] | None = None
@@ -94,15 +90,9 @@ class Node:
             spec = re.sub(rf"(?m)^{key} = .*", f"{key} = {value}", spec)
         (path / "network.toml").write_text(spec)
 
-    def spawn(
-        self, *words: str, output: Any = subprocess.PIPE
-    ) -> subprocess.Popen[str]:
+    def spawn(self, *words: str, output: Any = subprocess.PIPE) -> subprocess.Popen[str]:
         pause(0)
-        env = {
-            key: value
-            for key, value in os.environ.items()
-            if not key.startswith("QUARRY_")
-        }
+        env = {key: value for key, value in os.environ.items() if not key.startswith("QUARRY_")}
         env["QUARRY_TEST_LIMITS"] = os.environ.get("QUARRY_TEST_LIMITS", "")
         if self.wallet.passphrase:
             env["QUARRY_PASSPHRASE"] = self.wallet.passphrase
@@ -110,26 +100,16 @@ class Node:
         env |= self.variables
         with self.host.entered() if self.host else nullcontext():
             child = subprocess.Popen(
-                command,
-                stdin=subprocess.PIPE,
-                stdout=output,
-                stderr=output,
-                env=env,
-                text=True,
+                command, stdin=subprocess.PIPE, stdout=output, stderr=output, env=env, text=True
             )
-        self.children = [
-            child,
-            *(other for other in self.children if other.returncode is None),
-        ]
+        self.children = [child, *(other for other in self.children if other.returncode is None)]
         return child
 
     def run(self, *words: str, stdin: str = "") -> str:
         child = self.spawn(*words)
         output, errors = child.communicate(stdin, TIMEOUT)
         if child.returncode != 0:
-            raise Failure(
-                f"`{' '.join(words)}` failed on {self}: {output}{errors}".strip()
-            )
+            raise Failure(f"`{' '.join(words)}` failed on {self}: {output}{errors}".strip())
         return output
 
     def json(self, *words: str) -> Any:
@@ -145,9 +125,7 @@ class Node:
 
         def is_ready() -> bool:
             if process.poll() is not None:
-                raise Failure(
-                    f"{self} exited with {process.returncode}; see its node.log"
-                )
+                raise Failure(f"{self} exited with {process.returncode}; see its node.log")
             with suppress(FileNotFoundError):
                 self.info = parse((self.path / "eased/node.json").read_text())
                 # A killed node leaves its file behind.
@@ -155,9 +133,7 @@ class Node:
             return False
 
         wait_for(f"{self} to start", is_ready)
-        self.cookie = base64.b64encode(
-            (self.path / "eased/.cookie").read_bytes().strip()
-        ).decode()
+        self.cookie = base64.b64encode((self.path / "eased/.cookie").read_bytes().strip()).decode()
         info = self.rpc("getnodeinfo")
         self.peer_id: str = info["peerid"]
         ip = self.host.address if self.host else "127.0.0.1"
@@ -190,9 +166,7 @@ class Node:
     def rpc(self, method: str, *params: object) -> Any:
         request = json.dumps({"id": 0, "method": method, "params": params})
         with self.connect("rpc") as connection:
-            connection.request(
-                "POST", "/", request, {"Authorization": f"Basic {self.cookie}"}
-            )
+            connection.request("POST", "/", request, {"Authorization": f"Basic {self.cookie}"})
             response = parse(connection.getresponse().read())
         if response.get("error"):
             raise Failure(f"{method} failed on {self}: {response['error']}")
@@ -200,9 +174,7 @@ class Node:
 
     def tip(self) -> str:
         """The tip of the running node, or else of the stored chain."""
-        return str(
-            self.rpc("getbestblockhash") if self.process else self.json("status")["tip"]
-        )
+        return str(self.rpc("getbestblockhash") if self.process else self.json("status")["tip"])
 
     def header(self) -> Any:
         return self.rpc("getblockheader", self.tip())

@@ -33,13 +33,7 @@ class Payment:
 
     def begin(self) -> None:
         source = [f"--from={self.source}"] if self.source else []
-        words = [
-            "--json",
-            "send",
-            f"--to={self.address}",
-            f"--amount={self.coins()}",
-            *source,
-        ]
+        words = ["--json", "send", f"--to={self.address}", f"--amount={self.coins()}", *source]
         self.process = self.node.spawn(*words)
 
     def interrupt(self) -> None:
@@ -51,9 +45,7 @@ class Payment:
         self.result = parse(output or "{}")
         self.txid = self.result.get("txid", "")
         code = self.process.returncode
-        self.outcome = self.txid or " ".join(
-            f"exit code {code} {output} {errors}".split()
-        )
+        self.outcome = self.txid or " ".join(f"exit code {code} {output} {errors}".split())
         died_of_interrupt = self.is_interrupted and code == -signal.SIGINT
         if code != (0 if self.txid else 1) and not died_of_interrupt:
             raise Failure(f"unexpected exit code {code}: {self}")

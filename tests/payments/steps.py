@@ -61,12 +61,7 @@ class Walk:
             self.heal()
         if self.outcomes["reported"] < payments:
             raise Failure(f"only {self.outcomes['reported']} payments were reported")
-        faults: list[Callable[[Node], None]] = [
-            self.cut,
-            self.mine,
-            self.pay_alone,
-            self.kill,
-        ]
+        faults: list[Callable[[Node], None]] = [self.cut, self.mine, self.pay_alone, self.kill]
         for step in self.random.choices(faults, k=self.random.randrange(6)):
             self.take(step)
 
@@ -86,9 +81,7 @@ class Walk:
             self.network.start(node)
         self.phrases = {it.wallet.name: it.run("wallet", "phrase") for it in self.nodes}
         self.network.link()
-        for address in [
-            address for node in self.nodes for address in node.wallet.addresses
-        ]:
+        for address in [address for node in self.nodes for address in node.wallet.addresses]:
             self.network.mine(self.nodes[0], 3, address)
         self.healed = self.chain(self.nodes[0])
 
@@ -97,22 +90,12 @@ class Walk:
 
     def choose(self, besides: Node | None = None) -> Node:
         """Favours the wallets without a passphrase, because unlocking is slow by design."""
-        nodes = [
-            node
-            for node in self.nodes
-            if not besides or node.wallet is not besides.wallet
-        ]
-        return self.random.choices(
-            nodes, [1 if it.wallet.passphrase else 6 for it in nodes]
-        )[0]
+        nodes = [node for node in self.nodes if not besides or node.wallet is not besides.wallet]
+        return self.random.choices(nodes, [1 if it.wallet.passphrase else 6 for it in nodes])[0]
 
-    def payment(
-        self, node: Node, amount: int = 0, source: str | None = None
-    ) -> Payment:
+    def payment(self, node: Node, amount: int = 0, source: str | None = None) -> Payment:
         """Plans a payment. Its amount is unique, so that the ledger can count its arrivals."""
-        most = self.random.choices(
-            [COIN, 10 * COIN, 60 * COIN, 400 * COIN], [20, 20, 5, 1]
-        )[0]
+        most = self.random.choices([COIN, 10 * COIN, 60 * COIN, 400 * COIN], [20, 20, 5, 1])[0]
         amount = amount or self.random.randrange(most // 100, most)
         while amount in self.amounts:
             amount -= 1
@@ -209,9 +192,7 @@ class Walk:
         payment, height = self.payment(twin), node.header()["height"]
         payment.tip = node.tip()
         self.network.allow(self.network.running())
-        wait_for(
-            "the headers", lambda: twin.rpc("getblockchaininfo")["headers"] == height
-        )
+        wait_for("the headers", lambda: twin.rpc("getblockchaininfo")["headers"] == height)
         self.send(payment)
         twin.rpc("setlinks", [])
         self.network.link()
@@ -229,9 +210,7 @@ class Walk:
         self.send(payment)
         duration = time.monotonic() - start
         for _ in range(2):
-            self.send(
-                self.payment(node), interrupt_after=self.random.uniform(0, duration)
-            )
+            self.send(self.payment(node), interrupt_after=self.random.uniform(0, duration))
 
     def interrupt(self, node: Node) -> None:
         self.interrupt_sends(node)
@@ -266,9 +245,7 @@ class Walk:
         self.network.mine(node, 1, self.random.choice(node.wallet.addresses))
 
     def cut(self, _: Node) -> None:
-        self.network.link(
-            {node: self.random.randrange(2) for node in self.network.sides}
-        )
+        self.network.link({node: self.random.randrange(2) for node in self.network.sides})
 
     def fork(self, node: Node) -> None:
         """A miner pays after finding a block, which then loses."""
@@ -283,16 +260,12 @@ class Walk:
 
     def lose_all_coins(self, node: Node) -> None:
         """A payment needs the reward of a block that loses, and that may win after all."""
-        rival, witness = self.random.sample(
-            [it for it in self.nodes if it is not node], 2
-        )
+        rival, witness = self.random.sample([it for it in self.nodes if it is not node], 2)
         self.network.link(dict.fromkeys(self.nodes, 0))
         self.network.isolate(rival)
         self.mine(node)
         self.network.isolate(witness)
-        self.send(
-            self.payment(node, sum(coin.value for coin in self.available_coins(node)))
-        )
+        self.send(self.payment(node, sum(coin.value for coin in self.available_coins(node))))
         self.network.mine(rival, 2)
         self.network.link({rival: 0})
         if self.random.random() < 0.5:
@@ -348,9 +321,7 @@ class Walk:
         start = time.monotonic()
         while (elapsed := time.monotonic() - start) < TIMEOUT:
             nodes = self.network.running()
-            self.network.mine(
-                max(nodes, key=lambda node: len(node.rpc("getrawmempool")))
-            )
+            self.network.mine(max(nodes, key=lambda node: len(node.rpc("getrawmempool"))))
             chain = self.chain(nodes[0])
             if not (remaining := errors(chain)):
                 return chain
@@ -359,37 +330,25 @@ class Walk:
 
     def undecided(self, chain: Chain) -> list[str]:
         self.check_losses(chain)
-        txids = {
-            txid for node in self.network.sides for txid in node.rpc("getrawmempool")
-        }
+        txids = {txid for node in self.network.sides for txid in node.rpc("getrawmempool")}
         # A wallet may have abandoned a transaction while a reorg had erased its coins. It then must
         # call it lost. No reorg can have erased the coins of the last healed chain.
         safe = (txid for txid in self.senders if self.healed.origin(txid) < math.inf)
-        txids |= {
-            txid
-            for txid in safe
-            if txid not in chain.heights and not chain.excludes(txid)
-        }
+        txids |= {txid for txid in safe if txid not in chain.heights and not chain.excludes(txid)}
         return [f"{txid} is valid, but does not confirm" for txid in txids]
 
     def history_errors(self, chain: Chain) -> list[str]:
         for payment in self.payments:
             checks.check_report(chain, payment, self.senders)
         nodes = self.network.sides
-        return [
-            error
-            for it in nodes
-            for error in checks.history_errors(chain, it, self.senders)
-        ]
+        return [error for it in nodes for error in checks.history_errors(chain, it, self.senders)]
 
     def heal(self, replace: Node | None = None) -> None:
         """Links all nodes, lets every transaction confirm that can, and checks the invariants."""
         self.log.append("heal")
         self.steps["heal"] += 1
         self.network.link(dict.fromkeys(self.network.sides, 0))
-        chain = self.mine_until_no(
-            lambda it: self.undecided(it) or self.history_errors(it)
-        )
+        chain = self.mine_until_no(lambda it: self.undecided(it) or self.history_errors(it))
         for txid in self.senders:
             checks.check_conflict(chain, self.healed, txid, self.senders)
         for payment in (payment for payment in self.payments if payment.txid):
@@ -404,14 +363,10 @@ class Walk:
             checks.check_balance(chain, node)
         if self.twin:
             self.remove(self.twin)
-        self.check_stopped_and_restored(
-            chain, replace or self.random.choice(self.nodes), replace
-        )
+        self.check_stopped_and_restored(chain, replace or self.random.choice(self.nodes), replace)
         self.healed, self.twin, self.payments, self.senders = chain, None, [], {}
 
-    def check_stopped_and_restored(
-        self, chain: Chain, node: Node, replace: Node | None
-    ) -> None:
+    def check_stopped_and_restored(self, chain: Chain, node: Node, replace: Node | None) -> None:
         self.network.stop(node)
         checks.check_balance(chain, node)
         for error in checks.history_errors(chain, node, self.senders):

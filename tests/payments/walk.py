@@ -42,9 +42,7 @@ def run(binary: str, seed: int, payments: int, *, on_lan: bool) -> Walk:
         if not stopping.is_set():
             stopping.set()
             cause = error if isinstance(error, Failure) else traceback.format_exc()
-            report = "\n".join(
-                [*walk.log, f"seed {seed} failed: {cause}", f"Data: {path}"]
-            )
+            report = "\n".join([*walk.log, f"seed {seed} failed: {cause}", f"Data: {path}"])
     finally:
         walk.network.close()
     if report:
@@ -65,29 +63,20 @@ def main() -> None:
         default=30,
         help="the least number per walk; 0 leaves only the last phase",
     )
-    parser.add_argument(
-        "--jobs", type=int, default=1, help="the number of walks at once"
-    )
-    parser.add_argument(
-        "--lan", action="store_true", help="use mDNS, beside bystanders"
-    )
+    parser.add_argument("--jobs", type=int, default=1, help="the number of walks at once")
+    parser.add_argument("--lan", action="store_true", help="use mDNS, beside bystanders")
     args = parser.parse_args()
     stop_on_signals()
     seeds = range(args.first, args.first + args.seeds)
     with ThreadPoolExecutor(args.jobs) as pool:
         walks = list(
-            pool.map(
-                lambda seed: run(args.quarry, seed, args.payments, on_lan=args.lan),
-                seeds,
-            )
+            pool.map(lambda seed: run(args.quarry, seed, args.payments, on_lan=args.lan), seeds)
         )
     outcomes = sum((walk.outcomes for walk in walks), Counter[str]())
     steps = sum((walk.steps for walk in walks), Counter[str]())
     print("Payments:", ", ".join(f"{outcomes[name]} {name}" for name in OUTCOMES))
     print("Place:", "a bridge, beside bystanders" if args.lan else "loopback")
-    print(
-        "Steps:", ", ".join(f"{count} {name}" for name, count in sorted(steps.items()))
-    )
+    print("Steps:", ", ".join(f"{count} {name}" for name, count in sorted(steps.items())))
     sys.exit(1 if stopping.is_set() else 0)
 
 
