@@ -292,6 +292,30 @@ fn send_waits_for_the_download() {
 }
 
 #[test]
+fn waiting_send_outlasts_the_restart_of_the_peer_that_has_the_blocks() {
+    let (datadir, source, other) = (easy_network(), easy_network(), easy_network());
+    let created = json(&datadir, "create-wallet");
+    run(&source, "mine 140").ok();
+    run(
+        &source,
+        &format!("mine 9 --address {}", created["address"].as_str().unwrap()),
+    )
+    .ok();
+    let node = datadir.up(&["--no-mine"]);
+    let _peer = join(&other, (&datadir, &node));
+    let flags = ["--no-mine", "--peer", node.summary["p2p"].as_str().unwrap()];
+    let slow = source.up(&[&flags[..], &["--link", "*,bandwidth=20kbit"]].concat());
+    wait_until("the download runs", || {
+        json(&datadir, "rpc getblockchaininfo")["sync"]["state"] == "downloading"
+    });
+    let mut waiting = start(&datadir, &pay("1"));
+    wait_until("send waits", || read(&datadir, "err").contains("waiting"));
+    stop(slow);
+    let _restarted = source.up(&flags);
+    assert_eq!(waiting.wait(), Some(0));
+}
+
+#[test]
 fn unfinished_download_ends_with_the_command_that_send_names() {
     let (datadir, node, _) = node_that_is_behind();
     stop(node);
@@ -308,6 +332,11 @@ fn node_with_a_peer_pays_although_nobody_delivers_a_better_chain() {
     let sent = run(&datadir, &pay("1"));
     assert!(sent.stderr.contains("no peer delivers"), "{sent:?}");
     sent.ok();
+    assert!(
+        run(&datadir, "get-balance")
+            .stderr
+            .contains("may be outdated")
+    );
     for command in ["status", "doctor"] {
         assert!(run(&datadir, command).ok().contains("no peer delivers"));
     }

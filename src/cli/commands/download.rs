@@ -13,7 +13,10 @@ use crate::cli::wallet_client::WalletClient;
 
 /// How long to wait while no peer delivers. A lost peer is dialed again sooner.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long to wait for the last few blocks, which do not make the node behind.
+const LAST_BLOCKS_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const UNDELIVERED: &str = "a chain with more work exists, which no peer delivers";
 
 /// Says how far the chain is behind, if it is. What the wallet shows is then partial.
 pub(super) fn lag(chain: &GetBlockchainInfo) -> Option<String> {
@@ -35,6 +38,8 @@ pub(super) fn lag(chain: &GetBlockchainInfo) -> Option<String> {
 pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Option<String> {
     if let Some(lag) = lag(chain) {
         Some(format!("is partial, because {lag}"))
+    } else if chain.sync.is_some_and(|sync| sync.undelivered) {
+        Some(format!("may be outdated, because {UNDELIVERED}"))
     } else if wallet.is_cut_off() {
         let missing = match wallet.has_node() {
             true => "no peer is connected",
@@ -54,46 +59,52 @@ pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Op
 /// Waits while the node is behind, because the missing blocks may spend the wallet's coins. Fails if
 /// no peer delivers them.
 pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult {
-    let (mut delivered_at, mut bar, mut reason) = (Instant::now(), None, String::new());
-    let (mut target, mut is_cut_short) = (0, false);
+    let (mut delivered_at, mut bar, mut target) = (Instant::now(), None, None);
+    let mut was_syncing = false;
     loop {
         let chain = wallet.chain()?;
         let Some(sync) = chain.sync else {
             return Ok(());
         };
         if sync.is_syncing() {
-            (delivered_at, target, is_cut_short) = (Instant::now(), sync.target, false);
+            (delivered_at, target, was_syncing) = (Instant::now(), None, true);
         }
-        // A block of the node's own ends a stall, but it does not finish the awaited download.
-        is_cut_short |= target > 0 && sync.state == SyncStage::Stalled;
-        if let Some(lag) = lag(&chain) {
-            reason = format!("{lag}, and a later block may spend your coins");
+        let is_late = !wallet.has_node() || delivered_at.elapsed() >= STALL_TIMEOUT;
+        let reason = if let Some(lag) = lag(&chain) {
+            format!("{lag}, and a later block may spend your coins")
         } else if sync.connecting {
-            reason = "the node has not met its peers yet".to_owned();
-        } else if sync.height < target.min(sync.target) {
-            delivered_at = Instant::now();
-        } else if !sync.undelivered {
+            "the node is waiting for a peer's chain".to_owned()
+        } else if sync.undelivered && was_syncing && !(is_late && wallet.has_peer()) {
+            // The peer may only be restarting.
+            UNDELIVERED.to_owned()
+        } else if sync.height < sync.target.min(*target.get_or_insert(sync.target))
+            && delivered_at.elapsed() < LAST_BLOCKS_TIMEOUT
+        {
+            String::new()
+        } else {
+            if sync.undelivered {
+                let risk = "if it arrives and lacks these coins, this transaction is lost";
+                context
+                    .out
+                    .note(format_args!("warning: {UNDELIVERED}; {risk}"));
+            }
             return Ok(());
-        } else if !is_cut_short {
-            context.out.note(format_args!(
-                "warning: a chain with more work exists, which no peer delivers; if it arrives \
-                 and lacks the coins that you spend now, this transaction is lost"
-            ));
-            return Ok(());
-        }
-        if !wallet.has_node() || delivered_at.elapsed() >= STALL_TIMEOUT {
-            let resume = context.command(if wallet.has_node() {
-                "peers add ADDRESS"
-            } else {
-                "up"
-            });
+        };
+        if is_late {
+            let resume = match wallet.has_node() {
+                true => format!(
+                    "the sync has stalled, so check `{}`",
+                    context.command("status")
+                ),
+                false => format!("finish the download with `{}`", context.command("up")),
+            };
             let skip = match sync.state {
                 SyncStage::BelowMinimumWork => "restart the node without that setting".to_owned(),
+                _ if sync.undelivered => "repeat this command".to_owned(),
                 _ => format!("run `{}` first", context.command("mine 1")),
             };
-            return Err(CliError::Failure(format!(
-                "{reason}; the download has stalled, so finish it with `{resume}`, or, to pay anyway, {skip}"
-            )));
+            let text = format!("{reason}; {resume}, or, to pay anyway, {skip}");
+            return Err(CliError::Failure(text));
         }
         if sync.is_behind() {
             let bar = bar.get_or_insert_with(|| {

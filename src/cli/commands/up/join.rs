@@ -37,13 +37,16 @@ pub(in crate::cli::commands) fn join(
         before.peer == Some(vec![invitation.address()]) && before.network_key_file == key;
     // Only the inviter can show that a private network has been opened.
     let is_regtest = invitation.chain_id == ChainSpec::regtest().chain_id();
-    let may_use_lan = !context.settings.no_mdns.unwrap_or(is_regtest)
-        && (key.is_some() || before.network_key_file.is_none());
+    let drops_key = key.is_none() && before.network_key_file.is_some();
+    let may_use_lan = !context.settings.no_mdns.unwrap_or(is_regtest) && !drops_key;
     let spec = match known {
         // A service that always passes the flag must also start while that node is down.
         Some(spec) if is_repeated => spec,
         known => fetch(context, invitation, key.as_deref(), known, may_use_lan)?,
     };
+    if drops_key {
+        context.out.warn("this node no longer uses its network key");
+    }
     if spec != context.spec {
         default_network::replace(context, &spec)?;
         context.out.note(format_args!(
@@ -73,7 +76,10 @@ pub(super) fn with_remembered(
     }
     if let (None, Some(key)) = (&settings.network_key_file, joined.network_key_file) {
         let file = network.path().join(JOINED_FILE);
-        check_network_key(&key).or_fail_to(format!("use the key named in {}", file.display()))?;
+        check_network_key(&key).or_fail_to(format!(
+            "use the key named in {}, which --network-key-file replaces",
+            file.display()
+        ))?;
         tracing::info!(file = %file.display(), "the network is private until its key is removed from this file");
         settings.network_key_file = Some(key);
     }

@@ -91,6 +91,11 @@ impl Diagnoser {
             let (at, count, first) = (peer.location(), chain.replaced, chain.height + 1);
             format!("a chain with more work from {at} is replacing {count} blocks of this node, with their rewards; to keep them, restart the node with a --network-key-file that this peer lacks, and if they are gone by then, call invalidateblock on the new block {first}")
         });
+        self.logged.extend(
+            self.replacement
+                .clone()
+                .inspect(|text| log::warn!("{text}")),
+        );
     }
 
     /// Handles a message of the `info` protocol.

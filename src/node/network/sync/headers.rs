@@ -247,6 +247,9 @@ impl Sync {
                 let is_redownload_starting = presync
                     .as_ref()
                     .is_some_and(|presync| presync.is_redownload_starting());
+                if is_redownload_starting {
+                    self.unproven_requests = 0;
+                }
                 if (full || is_redownload_starting) && goes_on {
                     let next = presync.as_ref().map_or(last, |presync| presync.next());
                     peer.next = NextHeaders::After(next);

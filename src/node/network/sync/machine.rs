@@ -83,7 +83,8 @@ pub struct Sync {
     pub(super) progress_at: Option<Duration>,
     /// The most work of any sync target for which block download has started.
     begun: Work,
-    /// Headers requests for credible claims since a peer last proved a better chain.
+    /// Headers requests for credible claims since a peer last proved a better chain. Each new tip
+    /// takes one off, so that a bad link does not count for ever.
     pub(super) unproven_requests: usize,
 }
 
@@ -494,6 +495,8 @@ impl Sync {
                 peer.sent = None;
             }
         }
+        let has_grown = snapshot.tip_height > self.snapshot.tip_height;
+        self.unproven_requests = self.unproven_requests.saturating_sub(has_grown.into());
         self.snapshot = snapshot;
         if !self.downloads.is_empty() && self.snapshot.goal_work > self.begun {
             self.begun = self.snapshot.goal_work;

@@ -206,10 +206,12 @@ fn sample(schema: &Value, pointer: &str, keys: &mut Vec<String>) -> Value {
 }
 
 /// The keys that the node always sends, but that an earlier release lacks.
-const NEWER_KEYS: [&str; 20] = [
+const NEWER_KEYS: [&str; 22] = [
     "getbalances/mine/nonmempool",
     "getblock/coinbase_tx",
     "getblockchaininfo/sync",
+    "getblockchaininfo/sync/connecting",
+    "getblockchaininfo/sync/undelivered",
     "getmempoolinfo/maxdatacarriersize",
     "getmempoolinfo/permitbaremultisig",
     "getmininginfo/blockmintxfee",

@@ -197,9 +197,7 @@ fn bans_follow_the_mock_clock() {
         .block_on(b.network.add_peer(&a.address()))
         .unwrap();
     until("the ban keeps the peer out", || {
-        b.network.diagnosis().warnings.len() == 2
-            && b.warns("closes the connection")
-            && b.warns("mining waits for that peer's chain")
+        b.network.diagnosis().warnings.len() == 1 && b.warns("closes the connection")
     });
     assert!(a.peers().is_empty());
 

@@ -201,7 +201,7 @@ fn one_peer_presyncs_a_chain_and_another_takes_over_when_it_leaves() {
 }
 
 #[test]
-fn false_claims_stop_counting_until_a_claim_is_proven() {
+fn false_claims_stop_counting_until_the_chain_grows() {
     let (ours, claimed) = (branch(&[], 1, 20), branch(&[], 2, 90));
     let mut sim = World::scripted(flat());
     sim.own(&ours[..10]);
@@ -211,7 +211,10 @@ fn false_claims_stop_counting_until_a_claim_is_proven() {
         sim.disconnect(peer);
         is_syncing
     };
-    assert_eq!((0..20).filter(|_| counts(&mut sim)).count(), 8);
+    assert_eq!((0..9).filter(|_| counts(&mut sim)).count(), 8);
+    sim.own(&ours[..11]);
+    sim.own(&ours[..12]);
+    assert!(counts(&mut sim) && !counts(&mut sim));
     sim.connect(&ours, Behaviour::Honest);
     sim.run(5_000);
     assert!(!sim.sync().is_syncing() && counts(&mut sim));
