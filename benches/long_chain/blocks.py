@@ -34,7 +34,7 @@ class Miner:
     # Distinguishes the blocks of miners who share a script.
     tag: int = field(default=0, kw_only=True)
     first_time: int = field(default=FIRST_TIME, kw_only=True)
-    blocks_per_second: float = field(default=0.1, kw_only=True)
+    spacing: int = field(default=10, kw_only=True)
 
     def subsidy(self, height: int) -> int:
         return 50 * COIN >> height // self.halving_interval
@@ -51,7 +51,7 @@ class Miner:
         previous = bytes.fromhex(parent)[::-1]
         for height in heights:
             coinbase = self.coinbase(height)
-            time = self.first_time + round(height / self.blocks_per_second)
+            time = self.first_time + self.spacing * height
             fixed = u32(4) + previous + sha256d(coinbase) + u32(time, BITS)
             # Every second nonce meets the target.
             for nonce in itertools.count():

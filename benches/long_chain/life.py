@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 from blocks import GENESIS, Miner
-from datadir import HALVING_INTERVAL, OTHER_SCRIPT, Quarry, check_balance, report, timed
+from datadir import HALVING_INTERVAL, Quarry, check_balance, report, timed
 
 YEAR = 3_150_000
 MONTH = 300_000
@@ -63,11 +63,9 @@ def fresh(binary: str, path: Path, length: int) -> None:
     """Syncs a chain that ends now, and one that is a week older, in turn."""
     sources = [Quarry(binary, path / name) for name in ["fresh", "old"]]
     for source, age in zip(sources, [0, 7 * 86_400], strict=True):
-        start = int(time.time()) - age - length // 4
-        miner = Miner(OTHER_SCRIPT, HALVING_INTERVAL, first_time=start, blocks_per_second=4)
-        source.import_blocks(
-            f"import of {length} {source.path.name} blocks", miner.chain(length, 0)
-        )
+        miner = source.create_wallet()
+        miner.first_time, miner.spacing = int(time.time()) - age - length, 1
+        source.import_blocks(f"import of the {source.path.name} chain", miner.chain(length, 0))
     rounds = [
         [sync_time(it, Quarry(binary, path / f"{it.path.name}{number}"), length) for it in sources]
         for number in range(FRESH_ROUNDS)

@@ -73,7 +73,7 @@ impl Diagnoser {
     }
 
     /// Records the fork point of a download at its start, while the operator can still act.
-    pub(super) fn on_chains(&mut self, ctx: &Context, chains: PeerChains) {
+    pub(super) fn on_chains(&mut self, ctx: &mut Context, chains: PeerChains) {
         let chain = chains.download.or(chains.claim);
         let Some(chain) =
             chain.filter(|it| it.replaced > IBD_THRESHOLD && self.replacement.is_none())
@@ -91,11 +91,10 @@ impl Diagnoser {
             let (at, count, first) = (peer.location(), chain.replaced, chain.height + 1);
             format!("a chain with more work from {at} is replacing {count} blocks of this node, with their rewards; to keep them, restart the node with a --network-key-file that this peer lacks, and if they are gone by then, call invalidateblock on the new block {first}")
         });
-        self.logged.extend(
-            self.replacement
-                .clone()
-                .inspect(|text| log::warn!("{text}")),
-        );
+        if let Some(text) = self.replacement.clone().filter(|_| ctx.may_log()) {
+            log::warn!("{text}");
+            self.logged.push(text);
+        }
     }
 
     /// Handles a message of the `info` protocol.

@@ -805,8 +805,8 @@ impl Service {
 
     fn publish_status(&mut self) {
         startup::update(&mut self.ctx, &self.dialing.dialer, self.sync.is_busy());
-        self.diagnoser
-            .on_chains(&self.ctx, self.sync.chains(&self.ctx));
+        let chains = self.sync.chains(&self.ctx);
+        self.diagnoser.on_chains(&mut self.ctx, chains);
         self.reporter
             .publish(&self.ctx, &self.discovery, &self.sync, &self.gossip);
     }

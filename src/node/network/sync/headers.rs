@@ -129,6 +129,7 @@ impl Sync {
             status: peer.claimed,
             is_better: self.claims_more(peer),
         };
+        let is_awaited = claim.is_better && self.believes(peer);
         let request = self.request_id();
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
@@ -137,7 +138,7 @@ impl Sync {
             return;
         }
         peer.next = NextHeaders::IfBetter;
-        self.unproven_requests += usize::from(claim.is_better && peer.is_credible(now));
+        self.unproven_requests += usize::from(is_awaited);
         peer.requested_claim = Some(claim);
         peer.header_state = HeaderState::Requested {
             stall_at: now + stall_timeout(peer.stalls),
@@ -247,9 +248,6 @@ impl Sync {
                 let is_redownload_starting = presync
                     .as_ref()
                     .is_some_and(|presync| presync.is_redownload_starting());
-                if is_redownload_starting {
-                    self.unproven_requests = 0;
-                }
                 if (full || is_redownload_starting) && goes_on {
                     let next = presync.as_ref().map_or(last, |presync| presync.next());
                     peer.next = NextHeaders::After(next);

@@ -313,20 +313,22 @@ impl Sync {
         self.is_downloading() || self.claim(|_| true).is_some()
     }
 
+    pub(super) fn believes(&self, peer: &Peer) -> bool {
+        let for_fork = 4 * self.snapshot.tip_height as usize / MAX_HEADERS;
+        peer.is_credible(self.now) && self.unproven_requests <= MAX_UNPROVEN_REQUESTS + for_fork
+    }
+
     /// The best chain whose headers a peer that `is_trusted` is delivering.
     fn claim(&self, is_trusted: impl Fn(PeerKey) -> bool) -> Option<BetterChain> {
         let tip = self.snapshot.tip_height;
-        let max_requests = MAX_UNPROVEN_REQUESTS + 4 * tip as usize / MAX_HEADERS;
         let is_credible = |key, peer: &Peer| {
-            is_trusted(key) && peer.is_credible(self.now) && self.unproven_requests <= max_requests
+            is_trusted(key) && self.believes(peer)
                 || peer.sent.is_some()
                     && self.downloads.len() > IBD_THRESHOLD as usize
                     && self.is_downloading()
         };
-        let claims = self
-            .peers
-            .iter()
-            .filter(|(key, peer)| self.claims_more(peer) && is_credible(**key, peer));
+        let peers = self.peers.iter();
+        let claims = peers.filter(|(key, it)| self.claims_more(it) && is_credible(**key, it));
         let presyncs = claims.clone().filter(|(_, peer)| peer.is_in_presync());
         let fork = presyncs.map(|(_, peer)| peer.presync_heights.start).min();
         let end = claims

@@ -211,7 +211,7 @@ fn false_claims_stop_counting_until_the_chain_grows() {
         sim.disconnect(peer);
         is_syncing
     };
-    assert_eq!((0..9).filter(|_| counts(&mut sim)).count(), 8);
+    assert_eq!((0..20).filter(|_| counts(&mut sim)).count(), 8);
     sim.own(&ours[..11]);
     sim.own(&ours[..12]);
     assert!(counts(&mut sim) && !counts(&mut sim));
