@@ -52,7 +52,8 @@ def join(binary: str, path: Path, length: int, *, moves_wallet: bool) -> None:
 
 def sync_time(source: Quarry, new: Quarry, length: int) -> float:
     """Returns the CPU time of a new node's start, sync and stop."""
-    with source.up():
+    with source.up() as peer:
+        peer.wait(lambda: bool(source.address()))
         before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
         with new.up("--peer", source.address()) as node:
             node.wait(lambda: node.call("getblockcount") == length, pause=0.1)

@@ -80,16 +80,16 @@ impl Diagnoser {
         else {
             return;
         };
-        let peers = ctx
-            .peers
-            .iter()
-            .filter_map(|(_, it)| Some((it.best()?.work, it)));
-        let source = peers
-            .filter(|it| it.0 >= chain.end.work)
-            .min_by_key(|it| it.0);
-        self.replacement = source.map(|(_, peer)| {
+        let peers = ctx.peers.iter().map(|(_, peer)| peer);
+        let peers = peers.filter_map(|peer| Some((peer.best()?.work, peer)));
+        let sources = peers.filter(|it| it.0 >= chain.end.work);
+        self.replacement = sources.min_by_key(|it| it.0).map(|(_, peer)| {
             let (at, count, first) = (peer.location(), chain.replaced, chain.height + 1);
-            format!("a chain with more work from {at} is replacing {count} blocks of this node, with their rewards; to keep them, restart the node with a --network-key-file that this peer lacks, and if they are gone by then, call invalidateblock on the new block {first}")
+            format!(
+                "a chain with more work from {at} is replacing {count} blocks of this node, with \
+                 their rewards; to keep them, restart with a new --network-key-file, and if they \
+                 are gone by then, call invalidateblock on the new block {first}"
+            )
         });
         if let Some(text) = self.replacement.clone().filter(|_| ctx.may_log()) {
             log::warn!("{text}");
