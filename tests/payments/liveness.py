@@ -53,9 +53,10 @@ class LastPhase:
         for node in self.chosen:
             self.extend(node)
         self.pay()
+        # This comes first, because a node whose only peer has another time is rightly not ready.
+        self.add_new_node()
         for node in self.chosen:
             self.check_synced(node)
-        self.add_new_node()
 
     def leave(self, node: Node, fault: str) -> None:
         self.walk.log.append(f"  {node} is {fault}")
