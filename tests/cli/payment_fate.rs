@@ -312,7 +312,7 @@ fn waiting_send_outlasts_the_restart_of_the_peer_that_has_the_blocks() {
     wait_until("send waits", || read(&datadir, "err").contains("waiting"));
     stop(slow);
     let _restarted = source.up(&flags);
-    assert_eq!(waiting.wait(), Some(0));
+    assert_eq!(waiting.wait(), Some(0), "{}", read(&datadir, "err"));
 }
 
 #[test]

@@ -355,20 +355,18 @@ fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result
     let count = u32::try_from(blocks.len()).unwrap_or(u32::MAX);
     let durability = engine.durability(count, true);
     shared.store.commit(batch, durability)?;
-    {
-        // Update the block index immediately: until then, it disagrees with the database.
-        let mut block_index = shared.block_index_mut();
-        let hashes: Vec<BlockHash> = blocks.iter().map(|staged| staged.checked.hash()).collect();
-        for (hash, staged) in hashes.iter().zip(blocks) {
-            block_index.body_stored(hash, staged.record.tx_count.unwrap_or(u32::MAX));
-            let received = block_index.get(hash).and_then(|record| record.received);
-            assert_eq!(
-                received, staged.record.received,
-                "no other block is accepted while blocks are staged"
-            );
-        }
-        block_index.set_active(engine.stats.height, &hashes);
+    // Update the block index immediately: until then, it disagrees with the database.
+    let mut block_index = shared.block_index_mut();
+    let hashes: Vec<BlockHash> = blocks.iter().map(|staged| staged.checked.hash()).collect();
+    for (hash, staged) in hashes.iter().zip(blocks) {
+        block_index.body_stored(hash, staged.record.tx_count.unwrap_or(u32::MAX));
+        let received = block_index.get(hash).and_then(|record| record.received);
+        assert_eq!(
+            received, staged.record.received,
+            "no other block is accepted while blocks are staged"
+        );
     }
+    block_index.set_active(engine.stats.height, &hashes);
     engine.stats = stats;
     shared.events.publish_connected(blocks.iter().map(|staged| {
         let seen = staged.block.seen(staged.record.height);
@@ -378,6 +376,8 @@ fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result
         hash: stats.tip,
         height: stats.height,
     });
+    // Whoever sees the new tip must find its events, or a wallet would pay from the old one.
+    drop(block_index);
     engine.archive_old_blocks()
 }
 
