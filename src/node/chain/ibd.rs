@@ -376,7 +376,7 @@ fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result
         hash: stats.tip,
         height: stats.height,
     });
-    // Whoever sees the new tip must find its events, or a wallet would pay from the old one.
+    // A reader of the new tip must find its events, or a wallet would pay from the old tip.
     drop(block_index);
     engine.archive_old_blocks()
 }
