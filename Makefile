@@ -217,12 +217,13 @@ chaos-network: #- Random walks on node processes: SEEDS (20) of STEPS (250) from
 WALK = python3 -B tests/payments/walk.py
 WALK_ON_LAN = $(if $(shell unshare -rn ip link 2>/dev/null),unshare -rn $(WALK) --lan,$(WALK))
 
-chaos-payments: #- Pay through the command line on the release binary: SEEDS (20) random walks of PAYMENTS (500) from seed FIRST (1), JOBS (3) at once; then four miners
+chaos-payments: #- Pay through the command line on the release binary: SEEDS (20) random walks of PAYMENTS (500) from seed FIRST (1), JOBS (3) at once; then four miners, and orders that are retried
 	@deploy/setup tests
 	$(CARGO) build --release --locked
 	$(WALK_ON_LAN) --quarry "$(CARGO_TARGET_DIR)/release/quarry" --seeds $(or $(SEEDS),20) \
 	  --payments $(or $(PAYMENTS),500) --first $(or $(FIRST),1) --jobs $(or $(JOBS),3)
 	python3 -B tests/payments/miners.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" --payments 1000
+	python3 -B tests/payments/orders.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" --orders 1000
 
 fuzz: ## Fuzz each target for SECONDS (60); TARGET="wire_messages" selects one
 	@deploy/setup

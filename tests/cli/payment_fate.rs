@@ -219,6 +219,93 @@ fn wait_follows_a_fee_bump() {
 }
 
 #[test]
+fn killed_wait_has_named_its_payment_and_resumes_with_its_id() {
+    let datadir = easy_network();
+    run(&datadir, "mine 1").ok();
+    let node = datadir.up(&["--no-mine"]);
+    let order = pay("50 --id 7 --wait");
+    let waiting = start(&datadir, &format!("{order} --json"));
+    wait_until("the receipt", || read(&datadir, "err").ends_with('\n'));
+    drop((waiting, node));
+    let receipt: Value = serde_json::from_str(&read(&datadir, "err")).unwrap();
+    let resumed = json(&datadir, &order);
+    assert_eq!(resumed["txid"], receipt["txid"]);
+    assert_eq!(json(&datadir, &order), resumed);
+    assert_eq!(datadir.balance(NOBODY), "50");
+    run(&datadir, &pay("49 --id 7")).fails(1, &["another recipient or amount"]);
+    run(&datadir, &pay("1 --id=")).fails(2, &["empty"]);
+
+    let sent = run(&datadir, &pay("1 --id a\n\x1b[2J"));
+    assert!(sent.stderr.starts_with("Sent "), "{sent:?}");
+    assert!(
+        run(&datadir, "wallet history")
+            .ok()
+            .contains(r#"ID "a\n\u{1b}[2J""#)
+    );
+}
+
+#[test]
+fn wait_and_its_repeat_fail_once_a_replacement_has_redirected_the_payment() {
+    let datadir = easy_network();
+    let own = json(&datadir, "mine 1")["address"].take();
+    let _node = datadir.up(&["--no-mine"]);
+    let mut waiting = start(&datadir, &pay("3 --id 7 --wait"));
+    wait_for_mempool(&datadir, 1);
+    let first = json(&datadir, "rpc getrawmempool")[0].take();
+    let txid = first.as_str().unwrap();
+    run(
+        &datadir,
+        &format!(r#"rpc bumpfee {txid} {{"outputs":[{{{own}:3}}]}}"#),
+    )
+    .ok();
+    wait_until("the wait names its cause", || {
+        read(&datadir, "err").contains("is waiting, because")
+    });
+    run(&datadir, "mine 1").ok();
+    assert_eq!(waiting.wait(), Some(1));
+    run(&datadir, &pay("3 --id 7")).fails(1, &[txid, "is lost, because"]);
+}
+
+#[test]
+fn mine_without_a_node_confirms_the_payments_of_a_killed_node() {
+    let datadir = easy_network();
+    for line in [
+        "mine 1",
+        "--wallet shop create-wallet",
+        "--wallet shop mine 1",
+    ] {
+        run(&datadir, line).ok();
+    }
+    let node = datadir.up(&["--no-mine"]);
+    run(&datadir, &pay("1")).ok();
+    run(&datadir, &pay("7 --wallet shop")).ok();
+    drop(node);
+    run(&datadir, "mine 1").ok();
+    assert_eq!(datadir.balance(NOBODY), "8");
+}
+
+#[test]
+fn node_that_has_lost_its_peers_does_not_trust_the_depth_of_its_own_blocks() {
+    let (hub, laptop) = (easy_network(), easy_network());
+    run(&laptop, "mine 1").ok();
+    let hub_node = hub.up(&["--no-mine"]);
+    let _node = join(&laptop, (&hub, &hub_node));
+    run(&laptop, "rpc setnetworkactive false").ok();
+    wait_until("the node is cut off", || {
+        run(&laptop, "get-balance")
+            .stderr
+            .contains("no peer is connected")
+    });
+    run(&laptop, "mine 110").ok();
+    let [first, second] = ["1", "2"].map(|it| json(&laptop, &pay(it))["txid"].take());
+    let entry = json(
+        &laptop,
+        &format!("rpc getmempoolentry {}", second.as_str().unwrap()),
+    );
+    assert_eq!(entry["depends"], json!([first]));
+}
+
+#[test]
 fn loser_of_two_machines_with_one_phrase_reports_the_loss() {
     let (winner, loser) = (easy_network(), easy_network());
     run(&winner, "mine 1").ok();
@@ -232,7 +319,7 @@ fn loser_of_two_machines_with_one_phrase_reports_the_loss() {
     let _loser_node = join(&loser, (&winner, &winner_node));
     wait_until("the log reports the loss", || {
         read(&loser, "test.log")
-            .contains("your payment of 7 is lost: another transaction, in block 2")
+            .contains("from you of 7 coins is lost, because another transaction, in block 2")
     });
     let history = json(&loser, "wallet history");
     let mut payments = history["payments"].as_array().unwrap().iter();

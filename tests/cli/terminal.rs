@@ -54,25 +54,23 @@ fn terminal_reports_peers_blocks_payments_and_the_losses_of_a_reorg() {
     );
     watched.run(&["rpc", "waitforblockheight", "101"]).ok();
     other.run(&["rpc", "sendtoaddress", &address, "12.5"]).ok();
-    wait_for(&watched, "A payment to you of 12.5 coins arrived");
+    wait_for(&watched, "A payment to you of 12.5 coins is pending");
     other.run(&["mine", "1"]).ok();
-    wait_for(&watched, "to you of 12.5 coins was confirmed in block 102");
+    wait_for(&watched, "to you of 12.5 coins is confirmed in block 102");
 
     let tip = other.run(&["rpc", "getbestblockhash"]).ok();
     other.run(&["rpc", "invalidateblock", &tip]).ok();
     wait_until("a node without a terminal logs its losses", || {
         let log = fs::read_to_string(other.file("test.log")).unwrap();
-        log.contains(
-            "marked invalid. You lost 50 coins from 1 block reward. \
-             A payment from you of 12.5 coins is no longer confirmed.",
-        )
+        log.contains("marked invalid. You lost 50 coins from 1 block reward.")
+            && log.contains("from you of 12.5 coins is no longer confirmed: it is pending")
     });
     drop(peer);
     let txid = watched
         .run(&["rpc", "sendtoaddress", &other_address, "2"])
         .ok();
     watched.run(&["rpc", "bumpfee", &txid]).ok();
-    wait_for(&watched, "A payment from you of 2 coins was replaced");
+    wait_for(&watched, "A payment from you of 2 coins is replaced");
     wait_for(&watched, "at 127.0.0.1 left.");
     wait_for(&watched, "warning: no peers are connected");
 }

@@ -9,6 +9,9 @@ from payment import Payment
 
 MAX_CHAINED_TRANSACTIONS = 25
 MAX_INPUTS = 600
+SETTLED_DEPTH = 100
+# No fee in the walk comes near this many satoshis.
+FEE_MARGIN = 1_000_000
 
 
 def available_coins(payment: Payment, view: Chain, senders: dict[str, Node]) -> list[Coin]:
@@ -32,7 +35,7 @@ def available_coins(payment: Payment, view: Chain, senders: dict[str, Node]) -> 
 def could_pay(payment: Payment, view: Chain, senders: dict[str, Node], below: float) -> bool:
     """Whether the available coins with an origin below a height covered the payment."""
     values = [it.value for it in available_coins(payment, view, senders) if it.origin < below]
-    return sum(sorted(values)[-MAX_INPUTS:]) >= payment.amount
+    return sum(sorted(values)[-MAX_INPUTS:]) >= payment.amount + FEE_MARGIN * bool(payment.fee_rate)
 
 
 def check_loss(ledger: Ledger, payment: Payment, senders: dict[str, Node]) -> None:
@@ -64,8 +67,9 @@ def check_report(chain: Chain, payment: Payment, senders: dict[str, Node]) -> No
     if payment.txid:
         transaction = chain.ledger.transactions[payment.txid]
         spent = sum(chain.coin(point).value for point in transaction.inputs)
-        if payment.result["fee"] or spent != sum(value for _, value in transaction.outputs):
-            raise Failure(f"a payment at fee rate 0 has paid a fee: {payment}")
+        fee = spent - sum(value for _, value in transaction.outputs)
+        if fee != satoshis(payment.result["fee"]) or bool(fee) != bool(payment.fee_rate):
+            raise Failure(f"a payment has the unexpected fee {fee}: {payment}")
         if not arrivals and Chain(chain.ledger, payment.tip).conflicts(payment.txid):
             raise Failure(f"a payment spends a coin that its chain had spent: {payment}")
     elif payment.result.get("error") == "Not enough funds!":
@@ -74,21 +78,61 @@ def check_report(chain: Chain, payment: Payment, senders: dict[str, Node]) -> No
             raise Failure(f"a payment was rejected although the funds sufficed: {payment}")
 
 
+def check_price(view: Chain, payment: Payment, *, has_peers: bool) -> bool:
+    """A payment pays for its unconfirmed ancestors only if the wallet lacks deep confirmed coins.
+
+    Returns whether the wallet had such coins.
+    """
+    others = (payment.others | payment.mempool) - {payment.txid}
+    reserved = {point for txid in others for point in view.inputs(txid)}
+    deep = sum(
+        coin.value
+        for point, coin in view.unspent(payment.node.wallet.name, set())
+        if point not in reserved and view.height + 1 - coin.origin >= SETTLED_DEPTH
+    )
+    has_deep_coins = has_peers and deep >= payment.amount + FEE_MARGIN
+    txids = {payment.txid} if has_deep_coins else view.ancestry(payment.txid)
+    paid_for = [view.ledger.transactions[txid] for txid in txids]
+    # Change that would cost more than it is worth goes to the fee.
+    size = 182 + sum(10 + 148 * len(it.inputs) + 34 * len(it.outputs) for it in paid_for)
+    if satoshis(payment.result["fee"]) > size * payment.fee_rate:
+        raise Failure(f"the fee {payment.result['fee']} is too high for {size} bytes: {payment}")
+    return has_deep_coins
+
+
+def check_states(chain: Chain, node: Node) -> int:
+    """Each payment that a node calls lost needs a reorg of `chain`. Returns their number."""
+    entries = node.rpc("listpayments", 1_000_000)["payments"]
+    lost = [entry for entry in entries if entry["state"] == "lost"]
+    for entry in lost:
+        if not chain.excludes(entry["txid"]):
+            raise Failure(f"{node} calls a payment lost that is confirmed or valid: {entry}")
+    return len(lost)
+
+
+def is_explained(chain: Chain, node: Node, txid: str, state: str) -> bool:
+    """Whether the state of a payment that will not confirm says all that the node can know."""
+    if not chain.excludes(txid):
+        return state == "dropped"
+    senders = {chain.sender(ancestor) for ancestor in chain.ancestry(txid)}
+    may_lack_evidence = node.has_moved or bool(senders - {None, node.wallet.name})
+    return state == "lost" or (may_lack_evidence and state in ("waiting", "dropped"))
+
+
 def history_errors(chain: Chain, node: Node, senders: dict[str, Node]) -> Iterator[str]:
-    """The history calls each transaction confirmed, or else lost with a reason."""
+    """The history calls each transaction confirmed, or else says why it is not."""
     entries = node.json("wallet", "history", "--count=1000000")["payments"]
     listed = {entry["txid"] for entry in entries}
     for txid, sender in senders.items():
         if sender is node and txid not in listed:
             yield f"the history of {node} lacks {txid}"
     for entry in entries:
-        is_explained = entry["state"] == "lost" and entry["reason"]
         if entry["txid"] in chain.heights:
             if entry["state"] != "confirmed":
                 raise Failure(f"the history of {node} denies a confirmed transaction: {entry}")
         elif entry["state"] == "confirmed":
             raise Failure(f"the history of {node} confirms a missing transaction: {entry}")
-        elif entry["direction"] != "received" and not is_explained:
+        elif entry["direction"] != "received" and not (entry["reason"] and is_explained(chain, node, entry["txid"], entry["state"])):
             yield f"the history of {node} does not explain a loss: {entry}"
 
 

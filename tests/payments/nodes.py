@@ -74,6 +74,7 @@ class Node:
 
     def __init__(self, binary: str, path: Path, wallet: Wallet, host: Host | None = None) -> None:
         self.binary, self.wallet, self.host = binary, wallet, host
+        self.has_moved = False
         self.variables: dict[str, str] = {}
         self.process: subprocess.Popen[str] | None = None
         self.children: list[subprocess.Popen[str]] = []
@@ -166,7 +167,7 @@ class Node:
     def rpc(self, method: str, *params: object) -> Any:
         request = json.dumps({"id": 0, "method": method, "params": params})
         with self.connect("rpc") as connection:
-            connection.request("POST", "/", request, {"Authorization": f"Basic {self.cookie}"})
+            connection.request("POST", "/wallet/", request, {"Authorization": f"Basic {self.cookie}"})
             response = parse(connection.getresponse().read())
         if response.get("error"):
             raise Failure(f"{method} failed on {self}: {response['error']}")

@@ -19,6 +19,8 @@ class Payment:
     mempool: set[str] = field(default_factory=set)
     # The transactions that may have held coins of the wallet at some time during the call.
     others: set[str] = field(default_factory=set)
+    fee_rate: int = 0
+    flags: list[str] = field(default_factory=list)
     is_interrupted: bool = False
     result: dict[str, Any] = field(default_factory=dict)
     txid: str = ""  # Empty without a receipt.
@@ -34,11 +36,15 @@ class Payment:
     def begin(self) -> None:
         source = [f"--from={self.source}"] if self.source else []
         words = ["--json", "send", f"--to={self.address}", f"--amount={self.coins()}", *source]
-        self.process = self.node.spawn(*words)
+        self.process = self.node.spawn(*words, f"--fee-rate={self.fee_rate}", *self.flags)
 
     def interrupt(self) -> None:
         self.is_interrupted = True
         self.process.send_signal(signal.SIGINT)
+
+    def abandon(self) -> str:
+        """Waits for an attempt that may have been killed, and returns all that it has printed."""
+        return "".join(self.process.communicate(timeout=TIMEOUT))
 
     def finish(self) -> None:
         output, errors = self.process.communicate(timeout=TIMEOUT)
@@ -47,5 +53,5 @@ class Payment:
         code = self.process.returncode
         self.outcome = self.txid or " ".join(f"exit code {code} {output} {errors}".split())
         died_of_interrupt = self.is_interrupted and code == -signal.SIGINT
-        if code != (0 if self.txid else 1) and not died_of_interrupt:
+        if code != (0 if self.result.get("success") else 1) and not died_of_interrupt:
             raise Failure(f"unexpected exit code {code}: {self}")

@@ -13,6 +13,7 @@ from ledger import COIN, NOBODY, Chain, Coin
 from network import Network
 from nodes import TIMEOUT, Failure, Node, Wallet, pause, wait_for
 from payment import Payment
+from shop import Shop
 
 WALLET_FILES = ["wallet.json", "wallet.json.sent", "wallet.json.history"]
 # A node counts as synced while it is at most this many blocks behind.
@@ -39,12 +40,14 @@ class Walk:
 
         After a healing, it takes a few more steps, whose faults remain for the last phase.
         """
+        shop = Shop(self.network, self.random)
         weights: dict[Callable[[Node], None], int] = {
             self.fork: 6, self.lose_all_coins: 3, self.lower_height: 1, self.mine: 50, self.cut: 10,
             self.pay_in_turn: 10, self.pay_at_once: 60, self.pay_from_address: 5, self.merge: 2,
             self.leave_tiny_change: 4, self.pay_alone: 4, self.pay_stopped: 1, self.pay_syncing: 1,
             self.pay_on_two_machines: 2, self.interrupt: 1, self.interrupt_stopped: 1, self.kill: 2,
-            self.move_wallet: 1, self.restore_phrase: 1,
+            self.move_wallet: 1, self.restore_phrase: 1, self.pay_a_fee: 10, self.retry: 3,
+            shop.bump_fee: 1, shop.redirect: 1, shop.lose_after_restart: 1,
         }  # fmt: skip
         self.set_up()
         # The fork comes first, while every wallet has old rewards to spare.
@@ -70,6 +73,14 @@ class Walk:
         self.log.append(f"{step.__name__} {node}")
         self.steps[step.__name__] += 1
         step(node)
+        if step not in (self.mine, self.pay_at_once):
+            self.check_states()
+
+    def check_states(self) -> None:
+        tips = {node: node.tip() for node in self.network.running()}
+        chains = {tip: Chain(self.ledger, tip) for tip in set(tips.values())}
+        for node, tip in tips.items():
+            self.outcomes["checks of a reported loss"] += checks.check_states(chains[tip], node)
 
     def set_up(self) -> None:
         for wallet in [Wallet("alice"), Wallet("bob"), Wallet("carol", "a passphrase")]:
@@ -157,6 +168,39 @@ class Walk:
     def pay_at_once(self, node: Node) -> None:
         count = 2 if node.wallet.passphrase else self.random.randint(2, 16)
         self.send(*(self.payment(payer) for payer in [node] * count + [self.choose()]))
+
+    def pay_a_fee(self, node: Node) -> None:
+        self.pay_in_turn(node)
+        # A fee would replace a payment that the wallet's other copy has made with the same coins.
+        if self.twin and self.twin.wallet is node.wallet:
+            return
+        payment = self.payment(node)
+        payment.fee_rate = self.random.randint(1, 10)
+        self.send(payment)
+        if payment.txid:
+            has_peers = len(self.network.group(node)) > 1
+            is_deep = checks.check_price(self.chain(node), payment, has_peers=has_peers)
+            self.outcomes["priced with deep coins" if is_deep else "priced without"] += 1
+
+    def retry(self, node: Node) -> None:
+        """Kills the command or the node at a random moment, and repeats the command with its ID."""
+        timed, start = self.payment(node), time.monotonic()
+        self.send(timed)
+        duration, payment = time.monotonic() - start, self.payment(node)
+        payment.flags = [f"--id={payment.amount}"]
+        victim = self.random.choice(["command", "node"])
+        payment.begin()
+        pause(self.random.uniform(0, duration))
+        if victim == "command":
+            payment.process.kill()
+        else:
+            node.stop(signal.SIGKILL)
+            self.network.allow(self.network.running())
+        payment.abandon()
+        if victim == "node":
+            payment.mempool = set()
+            self.start(node)
+        self.send(payment)
 
     def pay_from_address(self, node: Node) -> None:
         self.send(self.payment(node, source=self.random.choice(node.wallet.addresses)))
@@ -299,13 +343,22 @@ class Walk:
     def move_wallet(self, node: Node) -> None:
         """Moves a wallet with a payment that no other node has."""
         self.pay_alone(node)
+        chain = self.chain(node)
         self.network.stop(node)
         old = node.path
         node.use_new_directory(self.network.new_path(node.wallet))
         for name in WALLET_FILES:
             shutil.copy(old / name, node.path)
         self.network.sides[node] = self.network.sides[self.choose(besides=node)]
-        self.start(node)
+        node.has_moved = True
+        # A new node mines before it meets its network.
+        self.network.start(node)
+        node.rpc("generateblock", NOBODY, [])
+        self.ledger.read_blocks(node, node.tip())
+        for entry in node.json("wallet", "history", "--count=1000000")["payments"]:
+            if entry["state"] == "lost" and entry["txid"] in chain.heights:
+                raise Failure(f"the moved wallet of {node} calls a confirmed payment lost: {entry}")
+        self.network.link()
 
     def restore_phrase(self, node: Node) -> None:
         """Continues with a wallet that has only the recovery phrase of this one."""

@@ -27,6 +27,9 @@ OUTCOMES = [
     "refused",
     "interrupted",
     "reorgs to a lower height",
+    "checks of a reported loss",
+    "priced with deep coins",
+    "priced without",
 ]
 
 

@@ -26,7 +26,7 @@ pub(super) const GET_BALANCE: &str = "Examples:
 
 pub(super) const SEND: &str = "Examples:
   quarry send --to RECIPIENT --amount 1.5
-  quarry send --to RECIPIENT --amount 1.5 --wait 3
+  quarry send --to RECIPIENT --amount 1.5 --wait 3 --id order-42
   quarry send --from SENDER --to RECIPIENT --amount 1.5 --fee-rate 2.5";
 
 pub(super) const UP: &str = "Examples:

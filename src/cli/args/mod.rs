@@ -72,7 +72,14 @@ impl Args {
         let command = help::grouped(help::with_fixed_usage(command));
         let mut command = suggestions::add_hidden_heal(command);
         let arguments = normalise::core_spellings(arguments.into_iter().collect());
-        let matches = command.try_get_matches_from_mut(&arguments);
+        let mut matches = command.try_get_matches_from_mut(&arguments);
+        if let Some(again) = matches
+            .as_ref()
+            .err()
+            .and_then(|it| normalise::with_help(it, &arguments))
+        {
+            matches = command.try_get_matches_from_mut(again);
+        }
         let mut matches = matches.map_err(|error| {
             let help = suggestions::help_if_no_command(&error, &arguments, &mut command);
             help.unwrap_or_else(|| suggestions::improve(error, &command))

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use clap::error::{ContextValue, ErrorKind};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command, Error, ValueHint};
 use quarry_core::util::input::{clean, escape_controls, expand_home};
 use quarry_node::wallet::wallet_file;
@@ -61,6 +61,16 @@ pub(super) fn core_spellings(mut arguments: Vec<OsString>) -> Vec<OsString> {
         }
     }
     arguments
+}
+
+/// Spells out an ambiguous command `h` as `help`, to which clap cannot add an alias.
+pub(super) fn with_help(error: &Error, arguments: &[OsString]) -> Option<Vec<OsString>> {
+    let typed = error.get(ContextKind::InvalidSubcommand)?.to_string();
+    let mut arguments = arguments.to_vec();
+    *arguments
+        .iter_mut()
+        .rfind(|word| **word == "h" && typed == "h")? = "help".into();
+    Some(arguments)
 }
 
 /// Names the first input that is not UTF-8, which clap's error does not. Its value may be a secret.

@@ -61,6 +61,13 @@ fn commands_match_by_name_prefix_or_letter() {
     );
 }
 
+#[test]
+fn h_stays_help_beside_other_commands_with_that_letter() {
+    let shown = |word| Args::read(["quarry", "wallet", word].map(OsString::from)).unwrap_err();
+    assert_eq!(shown("h").exit_code(), 0);
+    assert_eq!(shown("h").to_string(), shown("help").to_string());
+}
+
 /// Suggestions omit aliases such as `n` and `ne`, and include nested commands and RPC methods.
 #[test]
 fn mistyped_command_gets_a_suggestion() {

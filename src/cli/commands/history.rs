@@ -63,7 +63,7 @@ pub(super) fn run(context: &Context, limit: usize) -> CliResult {
     Ok(())
 }
 
-/// Describes a payment in two lines, of which the second is its txid.
+/// Describes a payment in two lines, of which the second has its txid and its ID.
 fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> String {
     let (amount, txid) = (payment.amount.0, payment.txid);
     let addresses = match payment.addresses.as_slice() {
@@ -82,18 +82,20 @@ fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> String {
     let fee = fee
         .map(|fee| format!(", with a fee of {fee}"))
         .unwrap_or_default();
-    let reason = payment.reason.as_deref().unwrap_or_default();
     let state = match payment.state {
         PaymentState::Confirmed => count(payment.confirmations, "confirmation"),
-        PaymentState::Pending => "pending, until a block confirms it".to_owned(),
+        PaymentState::Pending => payment.describe_state(),
         _ if is_partial => "unknown until the node has all blocks".to_owned(),
-        PaymentState::Waiting => format!("waiting, because {reason}"),
-        PaymentState::Dropped => format!("dropped: {reason}; only its sender can send it again"),
-        PaymentState::Replaced => format!("replaced: {reason}"),
-        PaymentState::Lost => format!("LOST, because {reason}"),
+        PaymentState::Lost => payment.describe_state().replacen("lost", "LOST", 1),
+        _ => payment.describe_state(),
     };
     let age = duration(now.saturating_sub(payment.time));
-    format!("{what}{fee}, {age} ago: {state}\n  {txid}")
+    let id = payment
+        .id
+        .as_ref()
+        .map(|id| format!("  ID {id:?}"))
+        .unwrap_or_default();
+    format!("{what}{fee}, {age} ago: {state}\n  {txid}{id}")
 }
 
 fn describe_rewards(rewards: &RewardTotals) -> String {

@@ -1,11 +1,12 @@
 //! The `mine` command: mines blocks on demand. It is fast only at low difficulty.
 //!
-//! A running node mines the blocks and includes its mempool transactions. Without a node, this
-//! process mines blocks that contain only a coinbase transaction.
+//! A running node mines the blocks, or else this process does. They include the mempool's
+//! transactions and the wallets' pending payments.
 
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::BlockHash;
+use quarry_node::node::OfflineWallets;
 use serde_json::json;
 
 use crate::cli::args::MineArgs;
@@ -46,17 +47,26 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
         }
     };
     let address = context.address_of(payout).to_string();
-    let mine = |count: u32, more: u32| -> CliResult<Vec<BlockHash>> {
-        match &backend {
-            Backend::Online(client) => client
-                .get("generatetoaddress", json!([count, address, null, more]))
-                .map_err(rpc_failure),
-            Backend::Offline(chain) => chain.mine(payout, count, more).or_fail(),
+    let mut hashes = Vec::new();
+    let ended = match backend {
+        Backend::Online(client) => {
+            let mine = |count, more| {
+                let params = json!([count, address, null, more]);
+                client.get("generatetoaddress", params).map_err(rpc_failure)
+            };
+            in_batches(context, args.count.get(), mine, &mut hashes)
+        }
+        Backend::Offline(chain) => {
+            let wallets =
+                OfflineWallets::open(chain, &context.datadir, context.settings.max_tx_fee());
+            let wallets = wallets.or_fail_to("open the mempool")?;
+            wallets.submit_unconfirmed();
+            let mine = |count, more| wallets.mine(payout, count, more).or_fail();
+            let ended = in_batches(context, args.count.get(), mine, &mut hashes);
+            Backend::Offline(wallets.into_chain()).close()?;
+            ended
         }
     };
-    let mut hashes = Vec::new();
-    let ended = in_batches(context, args.count.get(), mine, &mut hashes);
-    backend.close()?;
     if context.out.is_json() && (ended.is_ok() || !hashes.is_empty()) {
         context
             .out

@@ -10,7 +10,9 @@ use std::time::Duration;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::format::count;
-use quarry_node::rpc::results::{GetWalletBalance, PaymentEntry, PaymentState, SendFrom};
+use quarry_node::rpc::results::{
+    GetWalletBalance, ListPayments, PaymentEntry, PaymentState, SendFrom,
+};
 use quarry_node::rpc::{Client, code};
 use serde_json::{Value, json};
 
@@ -48,9 +50,12 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     let keys = wallet_access::open(context)?;
     wallet_access::check_owned(context, &keys, "--from", from)?;
     // This comes before the prompt for a passphrase, and a long first load can still be interrupted.
-    let (mut wallet, funds) = prepare(context, args, from)
-        .map_err(|error| error.map_message(|text| format!("nothing was sent: {text}")))?;
-    if funds.available.0 < args.amount {
+    let (mut wallet, funds) = prepare(context, args, from).map_err(|error| {
+        let by = args.id.as_ref().map_or("", |_| " by this attempt");
+        error.map_message(|text| format!("nothing was sent{by}: {text}"))
+    })?;
+    // A payment with the same ID may have taken the funds.
+    if args.id.is_none() && funds.available.0 < args.amount {
         return not_enough_funds(
             context,
             &shortfall(context, &wallet, args.amount, from, &funds)?,
@@ -91,9 +96,20 @@ fn prepare<'a>(
         )));
     }
     wallet.load()?;
-    download::wait(context, &wallet)?;
+    if keyed_payment(&wallet, args)?.is_none() {
+        download::wait(context, &wallet)?;
+    }
     let funds = wallet.balance(from)?;
     Ok((wallet, funds))
+}
+
+/// Returns the current version of the payment that has used `--id`.
+fn keyed_payment(wallet: &WalletClient<'_>, args: &SendArgs) -> CliResult<Option<PaymentEntry>> {
+    let Some(id) = &args.id else {
+        return Ok(None);
+    };
+    let mut listed: ListPayments = wallet.query("listpayments", json!({ "id": id }))?;
+    Ok(listed.payments.pop())
 }
 
 fn pay(
@@ -103,13 +119,14 @@ fn pay(
     args: &SendArgs,
     (from, to): (Option<Address>, Address),
 ) -> CliResult<Receipt> {
-    let params = json!([
-        from.map_or("*".to_owned(), |from| from.to_string()),
-        to.to_string(),
+    let mut params = vec![
+        json!(from.map_or("*".to_owned(), |from| from.to_string())),
+        json!(to.to_string()),
         coins(args.amount),
-        per_byte(args.fee_rate)
-    ]);
-    let sent: SendFrom = match wallet.send(interrupts, "sendfrom", &params)? {
+        json!(per_byte(args.fee_rate)),
+    ];
+    params.extend(args.id.as_deref().map(Value::from));
+    let sent: SendFrom = match wallet.send(interrupts, "sendfrom", &params.into())? {
         Err(error) if error.code() == Some(code::WALLET_INSUFFICIENT_FUNDS) => {
             // Another payment may have taken the coins meanwhile.
             let funds = wallet.balance(from)?;
@@ -121,8 +138,35 @@ fn pay(
             };
             return not_enough_funds(context, &reason);
         }
+        Err(error) if error.code() == Some(code::WALLET_ERROR) => {
+            let error = wallet.failure(error);
+            if let Ok(Some(first)) = keyed_payment(wallet, args) {
+                let receipt = Receipt {
+                    txid: first.txid,
+                    fee: json!(first.fee),
+                    block: None,
+                    earlier: Vec::new(),
+                    warnings: Vec::new(),
+                    state: Some(first),
+                };
+                return show(context, &receipt, Err(error)).map(|()| receipt);
+            }
+            return Err(error);
+        }
         sent => sent.map_err(|error| wallet.failure(error))?,
     };
+    let (txid, is_repeated) = (sent.txid, sent.repeated == Some(true));
+    // The command may be killed while it mines or waits.
+    if is_repeated {
+        let text = format!("Sent {txid} before, with the same ID; nothing more is paid.");
+        context
+            .out
+            .report(json!({ "txid": txid, "repeated": true }), &text);
+    } else if args.wait.is_some() || !wallet.has_node() {
+        context
+            .out
+            .report(json!({ "txid": txid }), &format!("Sent {txid}."));
+    }
     let earlier = sent.earlier.unwrap_or_default();
     let repeats = earlier.iter().map(|txid| {
         format!(
@@ -142,21 +186,51 @@ fn pay(
         )
     }));
     let payout = || from.map_or_else(|| wallet_access::payout(context), |it| Ok(it.pubkey_hash()));
+    let current = if is_repeated {
+        keyed_payment(wallet, args)?
+    } else {
+        None
+    };
+    let block = match &current {
+        Some(payment) if payment.state == PaymentState::Confirmed => {
+            let found = wallet.query::<Value>("gettransaction", json!([payment.txid]))?;
+            let hash = found["blockhash"].as_str().filter(|_| !wallet.has_node());
+            hash.and_then(|it| it.parse().ok())
+        }
+        Some(payment) if payment.state != PaymentState::Pending => {
+            warnings.push(sentence(payment));
+            None
+        }
+        _ => wallet.deliver(
+            &[current.map_or(txid, |it| it.txid)],
+            payout,
+            interrupts,
+            &mut warnings,
+        ),
+    };
     Ok(Receipt {
-        txid: sent.txid,
+        txid,
         fee: if wallet.has_node() {
             json!(sent.fee)
         } else {
             coins(sent.fee.0)
         },
-        block: wallet.deliver(&[sent.txid], payout, interrupts, &mut warnings),
+        block,
         earlier,
         warnings,
         state: None,
     })
 }
 
-/// Waits until the payment, or its fee bump, has `wanted` confirmations or is lost, or until a signal
+fn sentence(payment: &PaymentEntry) -> String {
+    format!(
+        "the payment {} is {}",
+        payment.txid,
+        payment.describe_state()
+    )
+}
+
+/// Waits until the payment, or its fee bump, has `wanted` confirmations or has failed, or until a signal
 /// arrives. A script would take a failure for a loss, so the wait outlasts a restart of the node.
 fn wait<'a>(
     context: &'a Context,
@@ -169,8 +243,7 @@ fn wait<'a>(
     if wallet.has_node() {
         let wanted = count(wanted, "confirmation");
         out.note(format_args!(
-            "Sent {}. Waiting for {wanted}; Ctrl-C ends the wait, but not the payment.",
-            receipt.txid
+            "Waiting for {wanted}; Ctrl-C ends the wait, but not the payment."
         ));
     }
     let (bar, mut is_reachable) = (progress::count("confirmation(s)"), true);
@@ -180,19 +253,22 @@ fn wait<'a>(
             Ok(payment) => {
                 is_reachable = true;
                 bar.set_position(payment.confirmations.into());
-                if let Some(bump) = payment.replaced_by {
-                    bar.suspend(|| out.note(format_args!("note: {bump} has replaced {txid}")));
-                    receipt.txid = bump;
-                }
                 if let Some(fee) = payment.fee.filter(|_| wallet.has_node()) {
                     receipt.fee = json!(fee);
                 }
+                let before = receipt.state.take().and_then(|it| it.reason);
                 let payment = receipt.state.insert(payment);
-                if payment.state == PaymentState::Lost {
-                    let reason = payment.reason.as_deref().unwrap_or_default();
-                    return Err(CliError::Failure(format!(
-                        "the payment {txid} is lost: {reason}"
-                    )));
+                if payment.state.has_failed() {
+                    return Err(CliError::Failure(sentence(payment)));
+                }
+                if payment.reason != before {
+                    let line =
+                        json!({ "txid": txid, "state": payment.state, "reason": payment.reason });
+                    bar.suspend(|| out.report(line, &format!("note: {}", sentence(payment))));
+                }
+                if let Some(bump) = payment.replaced_by {
+                    receipt.txid = bump;
+                    continue;
                 }
                 if payment.confirmations >= wanted.get() {
                     return Ok(());

@@ -95,11 +95,16 @@ impl Output {
 
     /// Prints a warning to standard error, also with `--json`, whose results it may concern.
     pub(crate) fn warn(self, text: &str) {
-        let line = match self.json {
-            true => serde_json::json!({ "warning": text }).to_string(),
-            false => format!("warning: {text}"),
-        };
-        let _ = self.print(&STDERR, &line);
+        self.report(
+            serde_json::json!({ "warning": text }),
+            &format!("warning: {text}"),
+        );
+    }
+
+    /// Prints one line to standard error: `json` in JSON mode, otherwise `text`.
+    pub(crate) fn report(self, json: Value, text: &str) {
+        let line = if self.json { &json.to_string() } else { text };
+        let _ = self.print(&STDERR, line);
     }
 
     /// Prints the error of a command to standard error.

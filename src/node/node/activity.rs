@@ -1,18 +1,19 @@
 //! Collects what the operator of a node wants to know: peers, blocks, own payments and reorgs.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use quarry_core::primitives::{Amount, BlockHash, PubkeyHash, Transaction, Txid};
+use quarry_core::primitives::{Amount, Block, BlockHash, PubkeyHash, Txid};
 use quarry_core::util::format;
 use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::TryRecvError;
 use tokio::task::block_in_place;
 use tokio_util::sync::CancellationToken;
 
 use super::event_logger::Notice;
 use super::running::NodeView;
-use crate::events::{ChainEvent, Entry, Event, EventReader, MempoolEvent, RemovalReason};
-use crate::wallet_service::{Payment, PaymentKind};
+use crate::events::{ChainEvent, Entry, Event, EventReader};
+use crate::wallet_service::fate::PaymentEvent;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs)]
@@ -28,21 +29,10 @@ pub enum Activity {
         is_mined_here: bool,
         reward: Amount,
     },
-    Payment(Payment, PaymentState),
+    Payment(PaymentEvent),
     Reorg(Reorg),
     /// Events came faster than they were read.
     Skipped,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum PaymentState {
-    Unconfirmed,
-    /// In the block at this height.
-    Confirmed(u32),
-    Replaced,
-    /// Removed from the mempool for any other reason.
-    Dropped,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,8 +42,8 @@ pub struct Reorg {
     pub disconnected: u32,
     /// Whether the old chain was marked invalid, rather than overtaken.
     pub is_invalidated: bool,
-    /// The operator's rewards and payments that the active chain lacks.
-    pub lost: Vec<Payment>,
+    /// The operator's rewards that the active chain lacks.
+    pub lost: Vec<(Txid, Amount)>,
 }
 
 /// Follows a node from its creation on. It needs a multi-threaded runtime.
@@ -61,26 +51,23 @@ pub struct ActivityWatch {
     node: NodeView,
     payout: Option<PubkeyHash>,
     /// A subscription keeps blocks in memory until it reads them, so only a terminal has one.
-    events: Option<EventReader>,
+    events: Option<(EventReader, Receiver<Vec<PaymentEvent>>)>,
     notices: Receiver<Notice>,
     /// The names of the connected peers, by peer ID.
     peers: BTreeMap<String, String>,
     /// The latest block that this node has mined.
     mined: Option<BlockHash>,
-    /// The operator's payments in the mempool.
-    unconfirmed: HashMap<Txid, Payment>,
 }
 
 impl ActivityWatch {
     pub(super) fn new(node: NodeView, payout: Option<PubkeyHash>, is_polled: bool) -> Self {
         Self {
-            events: is_polled.then(|| node.chain.subscribe()),
+            events: is_polled.then(|| (node.chain.subscribe(), node.wallets.subscribe())),
             notices: node.notices(),
             node,
             payout,
             peers: BTreeMap::new(),
             mined: None,
-            unconfirmed: HashMap::new(),
         }
     }
 
@@ -129,9 +116,18 @@ impl ActivityWatch {
     }
 
     fn read_events(&mut self, found: &mut Vec<Activity>, stop: &CancellationToken) {
-        let Some(reader) = &mut self.events else {
+        let Some((reader, wallet_events)) = &mut self.events else {
             return;
         };
+        // These are read first and listed last, so that a payment follows its block.
+        let mut payments = Vec::new();
+        loop {
+            match wallet_events.try_recv() {
+                Ok(events) => payments.extend(events.into_iter().map(Activity::Payment)),
+                Err(TryRecvError::Lagged(_)) => payments.push(Activity::Skipped),
+                Err(TryRecvError::Empty | TryRecvError::Closed) => break,
+            }
+        }
         let end = self.node.chain.events().next_number();
         let mut mined: HashSet<_> = self.mined.into_iter().collect();
         let mut events: Vec<Arc<Event>> = Vec::new();
@@ -144,46 +140,26 @@ impl ActivityWatch {
                     mined.insert(*self.mined.insert(seen.hash));
                 }
                 Ok((_, Entry::BlockSeen(_))) => {}
-                Ok((_, Entry::Released(..))) | Err(_) => {
-                    self.unconfirmed.clear();
-                    found.push(Activity::Skipped);
-                }
+                Ok((_, Entry::Released(..))) | Err(_) => found.push(Activity::Skipped),
             }
         }
         // One call for all events, because each call locks the wallets.
-        let all = events.iter().flat_map(|event| transactions(event));
-        let mut payments = self.payments(all).into_iter();
+        let blocks = events.iter().filter_map(|event| match &**event {
+            Event::Chain(ChainEvent::Connected { block, .. }) => Some(&**block),
+            _ => None,
+        });
+        let owned = self.owned(blocks);
         for event in &events {
-            let payments = payments.by_ref().take(transactions(event).len()).flatten();
             match &**event {
-                Event::Chain(ChainEvent::Connected { hash, height, .. }) => {
-                    let (rewards, others): (Vec<_>, Vec<_>) =
-                        payments.partition(|it| it.kind == PaymentKind::Reward);
-                    found.push(Activity::Block {
-                        height: *height,
-                        is_mined_here: mined.contains(hash),
-                        reward: rewards.first().map_or(Amount::ZERO, |it| it.amount),
-                    });
-                    let state = PaymentState::Confirmed(*height);
-                    found.extend(others.into_iter().map(|it| Activity::Payment(it, state)));
-                }
-                Event::Mempool(MempoolEvent::Added { .. }) => {
-                    for payment in payments {
-                        self.unconfirmed.insert(payment.txid, payment);
-                        found.push(Activity::Payment(payment, PaymentState::Unconfirmed));
-                    }
-                }
-                Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
-                    let payment = self.unconfirmed.remove(txid);
-                    let state = match reason {
-                        RemovalReason::Confirmed => continue,
-                        RemovalReason::Replaced | RemovalReason::Conflict => PaymentState::Replaced,
-                        RemovalReason::Evicted | RemovalReason::Expired | RemovalReason::Reorg => {
-                            PaymentState::Dropped
-                        }
-                    };
-                    found.extend(payment.map(|it| Activity::Payment(it, state)));
-                }
+                Event::Chain(ChainEvent::Connected {
+                    hash,
+                    height,
+                    block,
+                }) => found.push(Activity::Block {
+                    height: *height,
+                    is_mined_here: mined.contains(hash),
+                    reward: reward(block, &owned),
+                }),
                 Event::Chain(ChainEvent::Reorg {
                     fork_height,
                     old_tip,
@@ -194,20 +170,23 @@ impl ActivityWatch {
                             .map(Activity::Reorg),
                     );
                 }
-                Event::Chain(_) | Event::Peer(_) => {}
+                Event::Chain(_) | Event::Mempool(_) | Event::Peer(_) => {}
             }
         }
+        found.extend(payments);
     }
 
-    fn payments<'a>(
-        &self,
-        transactions: impl Iterator<Item = &'a Transaction>,
-    ) -> Vec<Option<Payment>> {
+    /// Returns the operator's addresses among those that the blocks reward.
+    fn owned<'a>(&self, blocks: impl IntoIterator<Item = &'a Block>) -> HashSet<PubkeyHash> {
         let coin_type = self.node.chain.reader().spec().coin_type;
-        let transactions: Vec<_> = transactions.collect();
-        self.node
-            .wallets
-            .payments(coin_type, self.payout, &transactions)
+        let paid = blocks
+            .into_iter()
+            .flat_map(payouts)
+            .map(|(hash, _)| hash)
+            .collect();
+        let mut owned = self.node.wallets.owned(coin_type, &paid);
+        owned.extend(self.payout);
+        owned
     }
 
     /// Reads the disconnected blocks. Returns `None` if the node stops or its database fails.
@@ -224,14 +203,10 @@ impl ActivityWatch {
         let (mut hash, mut lost) = (old_tip, Vec::new());
         for _ in (0..disconnected).take_while(|_| has_addresses) {
             let block = reader.block(&hash).ok()?.filter(|_| !stop.is_cancelled())?;
-            for payment in self
-                .payments(block.transactions.iter())
-                .into_iter()
-                .flatten()
-            {
-                if reader.transaction(&payment.txid).ok()?.is_none() {
-                    lost.push(payment);
-                }
+            let txid = block.transactions.first()?.txid();
+            let amount = reward(&block, &self.owned([&block]));
+            if amount > Amount::ZERO && reader.transaction(&txid).ok()?.is_none() {
+                lost.push((txid, amount));
             }
             hash = block.header.prev_block;
         }
@@ -244,11 +219,13 @@ impl ActivityWatch {
     }
 }
 
-/// The transactions that an event adds to the chain or to the mempool.
-fn transactions(event: &Event) -> &[Transaction] {
-    match event {
-        Event::Chain(ChainEvent::Connected { block, .. }) => &block.transactions,
-        Event::Mempool(MempoolEvent::Added { tx, .. }) => std::slice::from_ref(tx),
-        _ => &[],
-    }
+/// The outputs of a block's coinbase.
+fn payouts(block: &Block) -> impl Iterator<Item = (PubkeyHash, Amount)> {
+    let outputs = block.transactions.iter().take(1).flat_map(|tx| &tx.outputs);
+    outputs.filter_map(|it| it.script_pubkey.as_p2pkh().zip(it.value.check().ok()))
+}
+
+fn reward(block: &Block, owned: &HashSet<PubkeyHash>) -> Amount {
+    let paid = payouts(block).filter(|(hash, _)| owned.contains(hash));
+    Amount::checked_sum(paid.map(|(_, value)| value)).unwrap_or(Amount::MAX)
 }

@@ -44,8 +44,9 @@ mod tasks;
 mod telemetry;
 
 pub use crate::storage::raise_fd_limit;
-pub use crate::wallet_service::{Payment, PaymentKind};
-pub use activity::{Activity, ActivityWatch, PaymentState, Reorg};
+pub use crate::wallet_service::fate::PaymentEvent;
+pub use crate::wallet_service::idempotency::check_payment_id;
+pub use activity::{Activity, ActivityWatch, Reorg};
 pub use block_file::{BlockFileError, BlockFileReader, write_record};
 pub use block_file::{XorKey, xor_key_beside};
 #[allow(deprecated)]

@@ -15,7 +15,7 @@ use super::server::active_calls::ActiveCalls;
 use crate::chain::{ChainHandle, ChainReader, Clock, SettableClock};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, StratumHandle};
-use crate::network::{NetworkHandle, SyncProgress};
+use crate::network::{NetworkHandle, has_had_peers};
 use crate::wallet_service::{WalletContext, WalletService};
 
 /// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
@@ -90,11 +90,13 @@ impl RpcContext {
 
     /// The subset of the services that wallets use.
     pub(crate) fn wallet_context(&self) -> WalletContext {
-        let network = self.network.clone();
+        let (network, database) = (self.network.clone(), self.database.clone());
         WalletContext {
-            lacks_blocks: Arc::new(move |chain| {
-                let sync = SyncProgress::with(network.as_ref(), chain);
-                sync.is_behind() || sync.connecting || sync.undelivered || sync.height < sync.target
+            is_cut_off: Arc::new(move || {
+                let is_alone = network
+                    .as_ref()
+                    .is_none_or(|it| it.status().borrow().peers == 0);
+                is_alone && database.parent().is_some_and(has_had_peers)
             }),
             chain: self.chain.clone(),
             mempool: self.mempool.clone(),

@@ -307,12 +307,15 @@ impl From<wallet_service::Error> for RpcError {
             Error::NotLoaded | Error::NoneLoaded | Error::FileNotFound(_) => code::WALLET_NOT_FOUND,
             Error::NotSpecified => code::WALLET_NOT_SPECIFIED,
             Error::AlreadyLoaded(_) => code::WALLET_ALREADY_LOADED,
-            Error::InvalidName(_) | Error::InvalidCoinLock(_) => code::INVALID_PARAMETER,
+            Error::InvalidName(_) | Error::IdInUse { .. } | Error::InvalidCoinLock(_) => {
+                code::INVALID_PARAMETER
+            }
             Error::UnknownTransaction | Error::NotAbandonable => code::INVALID_ADDRESS_OR_KEY,
             Error::MempoolChainLimit => code::WALLET_INSUFFICIENT_FUNDS,
             Error::StartupListUnreadable(_)
             | Error::StartupListUpdate(_)
             | Error::NoSuchCoin(_)
+            | Error::IdFailed { .. }
             | Error::Rescanning
             | Error::ShuttingDown
             | Error::PrivateKeysDisabled
@@ -332,6 +335,7 @@ impl From<BumpError> for RpcError {
             | BumpError::NoWalletOutput => code::WALLET_ERROR,
             BumpError::MempoolDescendants
             | BumpError::WalletDescendants
+            | BumpError::BumpDescendant(_)
             | BumpError::ChangeIndex
             | BumpError::FeeTooLow { .. } => code::INVALID_PARAMETER,
             BumpError::InputSpent(_) => code::MISC_ERROR,

@@ -11,6 +11,7 @@ use super::persist::history::History;
 use super::persist::io::WriteLock;
 use super::persist::journal::Journal;
 use super::persist::outgoing::Outgoing;
+use super::persist::payment_ids::{PaymentId, PaymentIds};
 use super::spend::coin_selection::WalletCoin;
 use super::tx_store::TxRecord;
 use super::wallet::Wallet;
@@ -103,11 +104,26 @@ impl Wallet {
         sent: &[Outgoing],
         is_settled: impl FnMut(&Outgoing) -> bool,
     ) -> Result<(), WalletError> {
+        self.record_with_key(chain, sent, None, is_settled)
+    }
+
+    pub(crate) const fn payment_ids(&self) -> &PaymentIds {
+        self.journal.ids()
+    }
+
+    /// Like [`Self::record_outgoing`], with the idempotency key of one of the transactions.
+    pub(crate) fn record_with_key(
+        &mut self,
+        chain: ChainId,
+        sent: &[Outgoing],
+        key: Option<PaymentId>,
+        is_settled: impl FnMut(&Outgoing) -> bool,
+    ) -> Result<(), WalletError> {
         for sent in sent {
             check_length("comment", &sent.comment, MAX_COMMENT_BYTES)?;
             check_length("comment", &sent.to, MAX_COMMENT_BYTES)?;
         }
-        self.modify_journal(|journal, lock| journal.add(lock, chain, sent, is_settled))
+        self.modify_journal(|journal, lock| journal.add(lock, chain, sent, key, is_settled))
     }
 
     /// Drops the settled transactions from the journal, if there are enough to justify a rewrite.
@@ -191,8 +207,7 @@ impl Wallet {
                 lock,
                 others.filter_ok(|line| line.chain != *chain).chain(lines),
             )?;
-            let sent = saved.into_iter().flat_map(|saved| saved.outgoing(chain));
-            journal.replace_chain(lock, *chain, sent)
+            journal.replace_chain(lock, *chain, saved.map(|it| &it.journal))
         })?;
         self.modify(|file, _| {
             let locked = saved.iter().flat_map(|saved| &saved.file.locked_coins);

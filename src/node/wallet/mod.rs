@@ -61,6 +61,7 @@ pub use metadata::{MAX_COMMENT_BYTES, MAX_LABEL_BYTES, check_label};
 pub use paths::{WalletNameError, wallet_file, wallets_dir};
 pub(crate) use paths::{files_of_wallet, wallet_name};
 pub use persist::outgoing::Outgoing;
+pub(crate) use persist::payment_ids::PaymentId;
 pub use psbt::{InputState, Psbt, PsbtError, PsbtInput, PsbtKey};
 pub use spend::coin_selection::{
     DUST_LIMIT, FeeRate, MAX_TX_BYTES, Selection, Target, WalletCoin, select_coins, select_with,

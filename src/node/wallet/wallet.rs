@@ -188,8 +188,7 @@ impl Wallet {
         // backup's.
         let mut existing = Journal::new(path, copied.file.id);
         existing.refresh()?;
-        let has_payments = |journal: &Journal| journal.sent().iter().next().is_some();
-        if !has_payments(&existing) && has_payments(&copied.journal) {
+        if !existing.has_payments() && copied.journal.has_payments() {
             copied.journal.copy_to(&lock)?;
         }
         // Later records win, so a surviving history goes after the backup's.
@@ -252,7 +251,7 @@ impl Wallet {
         self.reload()?;
         let lock = WriteLock::acquire(copy.as_ref())?;
         lock.check_vacant()?;
-        if self.journal.sent().iter().next().is_some() {
+        if self.journal.has_payments() {
             self.journal.copy_to(&lock)?;
         }
         History::new(copy.as_ref(), self.file.id).replace(&lock, self.history_file().lines()?)?;

@@ -16,8 +16,8 @@ use crate::mempool::MempoolHandle;
 pub struct WalletContext {
     pub chain: ChainHandle,
     pub mempool: MempoolHandle,
-    /// Whether the network may have blocks that the chain lacks.
-    pub(crate) lacks_blocks: Arc<dyn Fn(&ChainReader) -> bool + Send + Sync>,
+    /// Whether the node has no peer, although it has had some. It may read a file.
+    pub(crate) is_cut_off: Arc<dyn Fn() -> bool + Send + Sync>,
     /// Holds the wallets and their indexes.
     pub(crate) data_dir: PathBuf,
     /// Source of Unix time for wallet records.

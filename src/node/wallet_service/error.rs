@@ -64,6 +64,14 @@ pub enum Error {
     PrivateKeysDisabled,
     #[error("the transaction was rejected: {} ({})", .0.reject_reason(), .0)]
     Rejected(RejectError),
+    #[error("the ID {id:?} belongs to the payment {txid}, which has another recipient or amount")]
+    IdInUse { id: String, txid: Txid },
+    #[error("the payment {txid} with the ID {id:?} is {state}; a new payment needs a new ID")]
+    IdFailed {
+        id: String,
+        txid: Txid,
+        state: String,
+    },
     /// Insufficient funds (`source`) while the stuck transaction `txid` reserves wallet coins.
     #[error(
         "a stuck transaction reserves wallet coins, because a reorg removed another of its inputs: call the RPC method `abandontransaction {txid}` to free them"
@@ -88,6 +96,10 @@ pub enum BumpError {
     MempoolDescendants,
     #[error("Transaction has descendants in the wallet")]
     WalletDescendants,
+    #[error(
+        "Transaction has descendants in the wallet; bump the last of them, {0}, whose fee also pays for its ancestors"
+    )]
+    BumpDescendant(Txid),
     #[error("Change position is out of range")]
     ChangeIndex,
     #[error(

@@ -152,7 +152,8 @@ impl Original {
             .zip(&self.outputs)
             .map(|(vout, _)| OutPoint { txid: *txid, vout });
         if points.any(|point| open.tx_store.has_spender(&point)) {
-            return Err(BumpError::WalletDescendants);
+            let last = open.tx_store.last_descendant(*txid);
+            return Err(last.map_or(BumpError::WalletDescendants, BumpError::BumpDescendant));
         }
         let entry = context.mempool.entry_blocking(*txid);
         if entry.is_some_and(|entry| entry.descendants.count > 1) {
@@ -237,6 +238,7 @@ pub(crate) fn replacement_metadata(
         comment,
         to,
         replaces: Some(txid),
+        key: None,
     }
 }
 

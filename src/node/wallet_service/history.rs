@@ -89,7 +89,7 @@ fn save_batch(
         }
     }
     if !outgoing.is_empty() {
-        record_outgoing(context, wallet, tx_store, &outgoing)?;
+        record_outgoing(context, wallet, tx_store, &outgoing, None)?;
     }
     Ok(wallet.append_history(chain, &records)?)
 }

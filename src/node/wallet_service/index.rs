@@ -5,7 +5,7 @@
 //! them or the wallet's keys, or that cannot be read, is deleted and built again.
 
 use std::collections::HashSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use quarry_core::os::files::create_private_dir_all;
 use quarry_core::primitives::PubkeyHash;
@@ -62,6 +62,10 @@ impl Index {
             restored: Some(0),
             is_stale: false,
         }
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.dir
     }
 
     pub(super) const fn is_open(&self) -> bool {

@@ -4,6 +4,7 @@
 //! the next coin selection starts, so two spends never pick the same coin. Only blocking threads
 //! wait for the mutex.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -12,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use quarry_core::primitives::{ChainId, OutPoint, PubkeyHash, Transaction};
+use quarry_core::primitives::{BlockHash, ChainId, OutPoint, PubkeyHash, Transaction};
 use quarry_core::util::log;
 use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, spawn_blocking};
@@ -22,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::address_cache::{AddressCache, AddressDisplay};
 use super::context::WalletContext;
 use super::error::Error;
-use super::fate::LossLog;
+use super::fate::{ErasedRewards, PaymentEvent, Reporter};
 use super::index::Index;
 use super::rescan;
 use super::sync::SyncState;
@@ -66,7 +67,8 @@ struct State {
     is_unloaded: bool,
     /// Whether the last background sync failed, so that a lasting failure is logged only once.
     has_sync_failed: bool,
-    losses: LossLog,
+    erased: RefCell<ErasedRewards>,
+    reporter: Option<Reporter>,
 }
 
 /// When an unlocked wallet relocks: by real time or by the node's clock, whichever comes first. A
@@ -104,7 +106,8 @@ pub(crate) struct OpenWallet<'a> {
     pub(crate) unlocked_until: u64,
     /// The BIP44 coin type of the node's network.
     coin_type: u32,
-    chain: ChainId,
+    pub(super) chain: ChainId,
+    pub(super) erased: &'a RefCell<ErasedRewards>,
 }
 
 impl OpenWallet<'_> {
@@ -252,19 +255,26 @@ impl LoadedWallet {
         self.state().with(&self.inner.path, context, work)
     }
 
-    /// Syncs the wallet, logs its lost payments, and rebroadcasts its pending transactions if
-    /// requested. Does nothing if the wallet has no file or has been unloaded. Returns `false` after a failure, which is
-    /// logged. Blocking.
-    pub(crate) fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
+    /// Syncs the wallet, and rebroadcasts its pending transactions if requested. Adds its events to
+    /// `events`; the first call has no confirmations up to the block `start`. Does nothing if the wallet
+    /// has no file or has been unloaded. Returns `false` after a failure, which is logged. Blocking.
+    pub(super) fn sync(
+        &self,
+        context: &WalletContext,
+        should_rebroadcast: bool,
+        start: (BlockHash, u32),
+        events: &mut Vec<PaymentEvent>,
+    ) -> bool {
         let (mut state, path) = (self.state(), &self.inner.path);
         if state.is_unloaded || !path.exists() {
             return true;
         }
-        let (wallet, mut losses) = (self.name(), std::mem::take(&mut state.losses));
+        let (wallet, mut reporter) = (self.name(), state.reporter.take());
         let mut synced = state.with(path, context, |open| {
-            losses.update(context, open, wallet, should_rebroadcast);
+            let reporter = reporter.get_or_insert_with(|| Reporter::new(open, start));
+            events.extend(reporter.update(context, open, wallet));
         });
-        state.losses = losses;
+        state.reporter = reporter;
         // The first sync has processed the evictions that would pause a transaction again.
         if should_rebroadcast && let Some(sync_state) = &mut state.sync_state {
             sync_state.rebroadcaster.retry_all();
@@ -297,7 +307,9 @@ impl LoadedWallet {
     pub(super) fn ignores(&self, coin_type: u32, tx: &Transaction) -> bool {
         self.inner.state.try_lock().is_ok_and(|state| {
             let synced = state.sync_state.as_ref().zip(state.wallet.as_ref());
-            synced.is_some_and(|(sync_state, wallet)| sync_state.ignores(wallet, coin_type, tx))
+            state.is_unloaded
+                || synced
+                    .is_some_and(|(sync_state, wallet)| sync_state.ignores(wallet, coin_type, tx))
         })
     }
 
@@ -537,6 +549,7 @@ impl State {
             sync_state,
             locked_coins,
             coin_locks_loaded,
+            erased,
             ..
         } = self;
         let wallet = open(wallet, path)?;
@@ -553,6 +566,7 @@ impl State {
         Ok(OpenWallet {
             index: &mut sync_state.index,
             has_sent: false,
+            erased,
             wallet,
             tx_store: &mut sync_state.tx_store,
             locked_coins,

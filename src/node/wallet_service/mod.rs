@@ -15,8 +15,8 @@
 //! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
 //! | `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
 //! | `addresses`, `address_cache` | labels, groupings and totals; cached descriptors |
-//! | `fate` | whether a payment has arrived, still can, or is lost |
-//! | `payments` | what a transaction means to the wallets' owner |
+//! | `fate` | whether a payment has arrived, still can, or is lost, and the events that report it |
+//! | `idempotency` | the keys with which a payment is safe to retry |
 //! | `startup` | the list of wallets to load at startup |
 //! | `context`, `error` | the node services that wallets use; errors |
 
@@ -29,10 +29,10 @@ mod error;
 pub(crate) mod fate;
 pub(crate) mod fee_bump;
 mod history;
+pub(crate) mod idempotency;
 mod index;
 mod loaded;
 mod merge;
-mod payments;
 pub(crate) mod psbt;
 mod rebroadcast;
 mod rescan;
@@ -40,7 +40,7 @@ pub(crate) mod spend;
 mod startup;
 mod sync;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -50,17 +50,22 @@ pub(crate) use address_cache::AddressDisplay;
 pub(crate) use candidates::origin;
 pub(crate) use context::WalletContext;
 pub(crate) use error::{BumpError, Error};
+use fate::PaymentEvent;
 pub(crate) use index::INDEX_DIRECTORY;
 pub(crate) use loaded::{LoadedWallet, OpenWallet};
 pub(crate) use merge::coins_to_merge;
-pub use payments::{Payment, PaymentKind};
-use quarry_core::primitives::{Amount, Transaction};
+use quarry_core::primitives::{Amount, BlockHash, PubkeyHash, Transaction};
 use quarry_core::util::log;
 use quarry_core::util::sync::lock;
+use rebroadcast::has_unconfirmed;
 pub(crate) use rebroadcast::{abandon, wallet_transaction};
 pub use startup::check_startup_wallets;
+use tokio::sync::broadcast;
 
-use crate::wallet::{self, Outgoing, TxStore, Wallet, WalletError};
+use crate::wallet::{self, TxStore, Wallet, WalletError};
+
+/// The number of syncs whose events a subscriber may leave unread.
+const EVENT_CAPACITY: usize = 256;
 
 /// The wallets of a data directory. Clones share the same wallets.
 ///
@@ -77,7 +82,14 @@ struct Inner {
     data_dir: PathBuf,
     /// Keyed by wallet name; the default wallet's name is empty.
     loaded: Mutex<BTreeMap<String, LoadedWallet>>,
-    /// Held while a wallet that is not loaded is open, and to load or unload one. Only one instance of
+    /// The wallets that the node keeps in sync although they are not loaded, which would change the wallet
+    /// that other clients' calls reach. One that was unloaded on request stays here, closed.
+    unlisted: Mutex<BTreeMap<String, LoadedWallet>>,
+    /// The tip before the last sync.
+    synced_at: Mutex<Option<(BlockHash, u32)>>,
+    /// The mutex keeps the public type unwind safe.
+    events: Mutex<broadcast::Sender<Vec<PaymentEvent>>>,
+    /// Held while a call uses a wallet that is not loaded, and to load or unload one. Only one instance of
     /// a wallet can open its index.
     opening: Mutex<()>,
 }
@@ -92,6 +104,9 @@ impl WalletService {
             inner: Arc::new(Inner {
                 data_dir,
                 loaded: Mutex::new(BTreeMap::from([(String::new(), default)])),
+                unlisted: Mutex::default(),
+                synced_at: Mutex::default(),
+                events: Mutex::new(broadcast::Sender::new(EVENT_CAPACITY)),
                 opening: Mutex::default(),
             }),
             max_tx_fee: Amount::from_units(wallet::ABSURD_FEE).expect("0.1 coin is a valid amount"),
@@ -147,8 +162,7 @@ impl WalletService {
         }
     }
 
-    /// Like [`select`](Self::select), but opens a wallet that is not loaded just for `work`. Loading it
-    /// would change which wallet the calls of other clients reach. Blocking.
+    /// Like [`select`](Self::select), but also opens a wallet that is not loaded. Blocking.
     pub(crate) fn with_any<T>(
         &self,
         name: Option<&str>,
@@ -159,26 +173,86 @@ impl WalletService {
             (selected, _) => return Ok(work(&selected?)),
         };
         let _opening = lock(&self.inner.opening);
-        let opened = LoadedWallet::new(name.to_owned(), self.path_of(name)?);
-        Ok(work(&self.select(Some(name)).unwrap_or(opened)))
+        if let Ok(loaded) = self.select(Some(name)) {
+            return Ok(work(&loaded));
+        }
+        // The file of a wallet that is not loaded may have been deleted or replaced.
+        let open = lock(&self.inner.unlisted).get(name).cloned();
+        if let Some(open) = open.filter(|it| it.with_keys(|_| ()).is_ok()) {
+            return Ok(work(&open));
+        }
+        self.close_unlisted(name);
+        Ok(work(
+            &self.add_unlisted(name, Wallet::open(self.path_of(name)?)?),
+        ))
     }
 
-    /// Rebroadcasts the unconfirmed payments of the wallets that are not loaded. After a crash, only
-    /// their journals may have them. Blocking.
-    fn rebroadcast_unloaded(&self, context: &WalletContext) {
-        let chain = context.spec().chain_id();
-        let is_unconfirmed = |sent: &Outgoing| {
-            !sent.abandoned && matches!(context.reader().transaction(&sent.txid), Ok(None))
-        };
-        let has_work = |keys: &mut Wallet| keys.outgoing(&chain).any(is_unconfirmed);
-        let mut names = self.names_on_disk().unwrap_or_default();
-        names.retain(|name| self.select(Some(name)).is_err());
-        for name in names {
+    fn add_unlisted(&self, name: &str, wallet: Wallet) -> LoadedWallet {
+        let added = LoadedWallet::with_wallet(name.to_owned(), wallet.path().to_owned(), wallet);
+        lock(&self.inner.unlisted).insert(name.to_owned(), added.clone());
+        added
+    }
+
+    fn close_unlisted(&self, name: &str) {
+        let wallet = lock(&self.inner.unlisted).remove(name);
+        wallet.inspect(LoadedWallet::unload);
+    }
+
+    /// Opens the wallets that have sent a payment which the chain lacks, so that it is rebroadcast and
+    /// its state is reported. Blocking.
+    fn open_senders(&self, context: &WalletContext) {
+        for name in self.names_on_disk().unwrap_or_default() {
+            let _opening = lock(&self.inner.opening);
             // A wallet that cannot be opened reports that when its user selects it.
-            let _ = self.with_any(Some(&name), |wallet| {
-                wallet.with_keys(has_work).is_ok_and(|has| has) && wallet.sync(context, false)
+            if self.select(Some(&name)).is_err()
+                && !lock(&self.inner.unlisted).contains_key(&name)
+                && let Ok(Ok(wallet)) = self.path_of(&name).map(Wallet::open)
+                && has_unconfirmed(context, &wallet)
+            {
+                self.add_unlisted(&name, wallet);
+            }
+        }
+    }
+
+    /// Submits the unconfirmed payments of all wallets on disk to the mempool. Blocking.
+    pub(crate) fn submit_unconfirmed(&self, context: &WalletContext) {
+        self.open_senders(context);
+        for wallet in self.open_wallets() {
+            if wallet
+                .with_keys(|it| has_unconfirmed(context, it))
+                .unwrap_or(false)
+                && let Err(error) = wallet.with_synced(context, |_| ())
+            {
+                log::warn!(wallet = wallet.name(), %error, "cannot submit the wallet's payments");
+            }
+        }
+    }
+
+    fn open_wallets(&self) -> Vec<LoadedWallet> {
+        let mut wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
+        wallets.extend(lock(&self.inner.unlisted).values().cloned());
+        wallets
+    }
+
+    /// Returns those of `addresses` that belong to an open wallet. Blocking.
+    pub(crate) fn owned(
+        &self,
+        coin_type: u32,
+        addresses: &HashSet<PubkeyHash>,
+    ) -> HashSet<PubkeyHash> {
+        let mut owned = HashSet::new();
+        for wallet in self.open_wallets().iter().filter(|_| !addresses.is_empty()) {
+            // A wallet that cannot be opened owns nothing.
+            let _ = wallet.with_keys(|keys| {
+                owned.extend(addresses.iter().filter(|it| keys.watches(coin_type, it)));
             });
         }
+        owned
+    }
+
+    /// Subscribes to the events of all open wallets.
+    pub(crate) fn subscribe(&self) -> broadcast::Receiver<Vec<PaymentEvent>> {
+        lock(&self.inner.events).subscribe()
     }
 
     /// The names of the loaded wallets.
@@ -223,6 +297,7 @@ impl WalletService {
     /// A wallet with this name is already loaded.
     pub(crate) fn load(&self, name: &str, wallet: Wallet) -> Result<LoadedWallet, Error> {
         let _opening = lock(&self.inner.opening);
+        self.close_unlisted(name);
         let mut loaded = self.loaded();
         // The default wallet has an entry even before its file is created.
         if !name.is_empty() && loaded.contains_key(name) {
@@ -270,21 +345,41 @@ impl WalletService {
         }
     }
 
-    /// Syncs every loaded wallet, and rebroadcasts its pending transactions if requested. Returns
-    /// `false` if a wallet failed, which is logged. Blocking.
+    /// Syncs every open wallet, publishes its events, and rebroadcasts its pending transactions if
+    /// requested. Returns `false` if a wallet failed, which is logged. Blocking.
     pub(crate) fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
-        let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
-        let mut is_synced = true;
-        for wallet in wallets {
-            is_synced &= wallet.sync(context, should_rebroadcast);
+        let (reader, tip) = (context.reader(), context.reader().tip());
+        let tip = (tip.hash, tip.height);
+        let before = lock(&self.inner.synced_at).replace(tip);
+        if before.is_none_or(|(hash, height)| reader.hash_at(height) != Some(hash)) {
+            self.open_senders(context);
+        }
+        // The mempool responds only between two changes, so no wallet sees half a replacement.
+        context.mempool.info_blocking();
+        let (mut is_synced, mut events) = (true, Vec::new());
+        for wallet in self.open_wallets() {
+            is_synced &= wallet.sync(
+                context,
+                should_rebroadcast,
+                before.unwrap_or(tip),
+                &mut events,
+            );
+        }
+        if !events.is_empty() {
+            // Only a terminal subscribes.
+            let _ = lock(&self.inner.events).send(events);
         }
         is_synced
     }
 
-    /// Whether a new mempool transaction certainly concerns no loaded wallet. Never blocks.
+    /// Whether a new mempool transaction certainly concerns no open wallet. Never blocks.
     pub(super) fn all_ignore(&self, coin_type: u32, tx: &Transaction) -> bool {
-        let loaded = self.inner.loaded.try_lock();
-        loaded.is_ok_and(|loaded| loaded.values().all(|wallet| wallet.ignores(coin_type, tx)))
+        [&self.inner.loaded, &self.inner.unlisted]
+            .iter()
+            .all(|wallets| {
+                let wallets = wallets.try_lock();
+                wallets.is_ok_and(|it| it.values().all(|wallet| wallet.ignores(coin_type, tx)))
+            })
     }
 
     /// Runs the timers as if `elapsed` had passed (`mockscheduler`): wallets whose unlock timeout
@@ -315,6 +410,7 @@ impl WalletService {
         let _opening = lock(&self.inner.opening);
         let wallet = self.loaded().remove(name).ok_or(Error::NotLoaded)?;
         wallet.unload();
+        lock(&self.inner.unlisted).insert(name.to_owned(), wallet);
         Ok(())
     }
 

@@ -3,17 +3,17 @@
 use std::collections::HashSet;
 
 use quarry_core::consensus::{RuleError, is_final};
-use quarry_core::primitives::{Transaction, Txid};
+use quarry_core::primitives::{Amount, Transaction, Txid};
 use quarry_core::util::log;
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use super::fate::SETTLED_DEPTH;
+use super::fate::{SETTLED_DEPTH, pays_the_same};
 use super::history;
 use super::loaded::OpenWallet;
 use crate::events::{ChainEvent, Event, MempoolEvent, RemovalReason};
 use crate::mempool::RejectError;
-use crate::wallet::{Outgoing, TxStatus, TxStore, Wallet, WalletError};
+use crate::wallet::{Outgoing, PaymentId, TxStatus, TxStore, Wallet, WalletError};
 
 /// Appends transactions to the wallet's journal, which occasionally prunes settled ones.
 ///
@@ -24,9 +24,10 @@ pub(crate) fn record_outgoing(
     wallet: &mut Wallet,
     tx_store: &TxStore,
     sent: &[Outgoing],
+    key: Option<PaymentId>,
 ) -> Result<(), WalletError> {
     let chain = context.spec().chain_id();
-    wallet.record_outgoing(chain, sent, |sent| is_settled(tx_store, sent))
+    wallet.record_with_key(chain, sent, key, |sent| is_settled(tx_store, sent))
 }
 
 /// Whether a transaction may be pruned from the journal. It stays in the history. Only the journal has
@@ -37,6 +38,15 @@ pub(super) fn is_settled(tx_store: &TxStore, sent: &Outgoing) -> bool {
         place.is_some_and(|place| tx_store.confirmations(place).abs() >= SETTLED_DEPTH.into());
     let has_comments = !sent.comment.is_empty() || !sent.to.is_empty();
     (is_buried || sent.abandoned) && !has_comments
+}
+
+/// Whether the journal has a payment that the chain lacks. This needs no sync of the wallet.
+pub(super) fn has_unconfirmed(context: &WalletContext, wallet: &Wallet) -> bool {
+    wallet.outgoing(&context.spec().chain_id()).any(|sent| {
+        !sent.abandoned
+            && sent.replaced_by.is_none()
+            && matches!(context.reader().transaction(&sent.txid), Ok(None))
+    })
 }
 
 /// Decides when a wallet's inactive outgoing transactions are submitted again.
@@ -78,7 +88,7 @@ impl Rebroadcaster {
         }
     }
 
-    /// Submits the transactions that are due, final and not replaced. Returns whether the mempool
+    /// Submits the transactions that are due, final and not cancelled. Returns whether the mempool
     /// accepted any.
     pub(super) fn run(
         &mut self,
@@ -95,11 +105,15 @@ impl Rebroadcaster {
         let mut accepted = HashSet::new();
         for (txid, tx) in tx_store.rebroadcast_candidates_where(is_final) {
             let sent = wallet.outgoing_payment(&chain, &txid);
-            let is_replaced = sent.is_some_and(|sent| sent.replaced_by.is_some());
+            // A candidate's replacement is dead. If that was only a fee bump, the payment still stands.
+            let is_cancelled = sent.and_then(|it| it.replaced_by).is_some_and(|by| {
+                let both = tx_store.transaction(&txid).zip(tx_store.transaction(&by));
+                !both.is_some_and(|(old, new)| pays_the_same(&old.payees, &new, Amount::ZERO))
+            });
             let mut parents = tx.inputs.iter().map(|input| input.previous_output.txid);
             let lacks_parent =
                 parents.any(|parent| is_inactive(tx_store, &parent) && !accepted.contains(&parent));
-            if is_replaced || lacks_parent || self.paused.contains(&txid) {
+            if is_cancelled || lacks_parent || self.paused.contains(&txid) {
                 continue;
             }
             match context.mempool.resubmit_blocking(tx.clone()) {

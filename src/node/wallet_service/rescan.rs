@@ -241,7 +241,7 @@ fn is_active(reader: &ChainReader, (hash, height): BlockId) -> bool {
 }
 
 /// The block itself if it is on the active chain, or else its nearest active ancestor.
-fn last_active(reader: &ChainReader, mut at: BlockId) -> Option<BlockId> {
+pub(super) fn last_active(reader: &ChainReader, mut at: BlockId) -> Option<BlockId> {
     while !is_active(reader, at) {
         let header = reader.header_info(&at.0)?.header;
         at = (header.prev_block, at.1.checked_sub(1)?);

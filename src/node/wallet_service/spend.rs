@@ -12,7 +12,8 @@ use quarry_core::util::log;
 use super::candidates::{Candidates, origin};
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use super::fate;
+use super::fate::{self, SETTLED_DEPTH};
+use super::idempotency::KeyedRequest;
 use super::loaded::OpenWallet;
 use super::rebroadcast::{is_premature, record_outgoing};
 use crate::mempool::{EntryInfo, Policy, TxSource};
@@ -120,10 +121,12 @@ pub(crate) struct TxMetadata {
     pub(crate) to: String,
     /// The transaction that this one replaces.
     pub(crate) replaces: Option<Txid>,
+    /// The idempotency key, which must be unused.
+    pub(crate) key: Option<KeyedRequest>,
 }
 
 /// Maximum number of unconfirmed parent transactions that coin selection excludes, one per retry,
-/// to stay within the mempool's chain limits.
+/// to stay within the mempool's chain limits. It then spends only confirmed coins.
 const MAX_EXCLUDED_PARENTS: u32 = 100;
 /// Maximum number of mempool transactions considered for the ancestors' fee, which takes quadratic
 /// time. The mempool accepts far fewer ancestors, and an omitted descendant only raises the fee.
@@ -291,10 +294,15 @@ pub(crate) fn prepare(
         }
         (error, _) => error,
     };
-    // Either version of a bumped transaction may confirm, so their outputs come last.
+    // A chain of unconfirmed payments costs fees and blocks fee bumps, which is too much for a little
+    // more depth. But all blocks of a node that has lost its peers may be replaced (decision 33).
+    let is_cut_off = found.iter().any(|it| it.confirmations == 0) && (context.is_cut_off)();
     let risk = |it: &ListedCoin| {
         let origin = origin(context, open.tx_store, it.outpoint, it.coin);
-        (!open.is_safe(it), origin, it.confirmations == 0)
+        let unsettled =
+            origin.filter(|at| is_cut_off || open.tx_store.confirmations_at(*at) < SETTLED_DEPTH);
+        // Either version of a bumped transaction may confirm, so their outputs come last.
+        (!open.is_safe(it), unsettled, it.confirmations == 0, origin)
     };
     let ranked = found.iter().map(|coin| (risk(coin), wallet_coin(coin)));
     let mut prepared = with_safest(ranked, missing.unwrap_or(Amount::ZERO), prepare_from)
@@ -480,7 +488,10 @@ fn prepare_within_limits(
             .from
             .retain(|coin| coin.confirmations > 0 || !is_uneconomical(coin));
     }
-    for excluded in 0..MAX_EXCLUDED_PARENTS {
+    for excluded in 0..=MAX_EXCLUDED_PARENTS {
+        if excluded == MAX_EXCLUDED_PARENTS {
+            payment.from.retain(|coin| coin.confirmations > 0);
+        }
         let prepared = match prepare_package(context, &payment, max_fee) {
             Err(PaymentError::NotEnoughFunds { .. }) if excluded > 0 => {
                 return Err(Error::MempoolChainLimit);
@@ -496,19 +507,26 @@ fn prepare_within_limits(
             coin.confirmations == 0 && !payment.fixed.iter().any(|f| f.outpoint == coin.outpoint)
         };
         let unconfirmed = prepared.coins.iter().filter(is_free);
+        let fits_alone = |txid| mempool.fits_chain_limits_blocking(BTreeSet::from([txid]), size);
         let deepest = unconfirmed.max_by_key(|coin| {
             let txid = coin.outpoint.txid;
-            let alone = mempool.fits_chain_limits_blocking(BTreeSet::from([txid]), size);
             let entry = mempool.entry_blocking(txid);
-            (!alone, entry.map_or(0, |entry| entry.ancestors.count))
+            (
+                !fits_alone(txid),
+                entry.map_or(0, |entry| entry.ancestors.count),
+            )
         });
         let Some(deepest) = deepest.map(|coin| coin.outpoint.txid) else {
             // Only preselected inputs exceed the limits, so let the mempool report the error.
             return Ok(prepared);
         };
-        payment.from.retain(|coin| coin.outpoint.txid != deepest);
+        // A busy wallet has any number of full chains, so the first round excludes them all.
+        payment.from.retain(|coin| {
+            let txid = coin.outpoint.txid;
+            coin.confirmations > 0 || (txid != deepest && (excluded > 0 || fits_alone(txid)))
+        });
     }
-    Ok(prepare_package(context, &payment, max_fee)?)
+    Err(Error::MempoolChainLimit)
 }
 
 /// Adds a hint to an insufficient-funds error if a stuck transaction reserves some of the wallet's
@@ -555,7 +573,7 @@ pub(crate) fn sign(
 
 /// Like [`sign`], but with a txid that no other copy of the wallet can produce. Otherwise two equal
 /// payments from two copies would be one transaction, and neither sender would learn of that. Chains
-/// for tests keep their repeatable txids.
+/// for tests keep their repeatable txids, unless an idempotency key has that txid.
 fn sign_uniquely(
     context: &WalletContext,
     open: &OpenWallet<'_>,
@@ -563,7 +581,12 @@ fn sign_uniquely(
 ) -> Result<SignedTransaction, Error> {
     let owner = prepared.coins.first().map(|it| it.coin.pubkey_hash);
     let mut signed = sign(context, open, prepared)?;
-    if let Some(owner) = owner.filter(|_| context.retargets())
+    let is_taken = open
+        .wallet
+        .payment_ids()
+        .latest_of(open.chain, [signed.txid])
+        .is_some();
+    if let Some(owner) = owner.filter(|_| context.retargets() || is_taken)
         && let Some(key) = open.wallet.secret_key_for(&owner)?
     {
         sign_input_randomized(&mut signed.tx, 0, &key);
@@ -592,7 +615,8 @@ pub(crate) fn send(
         replaces: metadata.replaces,
         ..Outgoing::new(signed.tx.clone(), now)
     };
-    record_outgoing(context, open.wallet, open.tx_store, &[sent])?;
+    let key = metadata.key.map(|key| key.record(chain, &signed));
+    record_outgoing(context, open.wallet, open.tx_store, &[sent], key)?;
     let response = context
         .mempool
         .submit_blocking(signed.tx.clone(), TxSource::Local);

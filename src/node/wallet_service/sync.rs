@@ -586,7 +586,7 @@ impl WalletService {
         }
     }
 
-    /// Keeps every loaded wallet in sync and rebroadcasts periodically, until `cancel` fires.
+    /// Keeps every open wallet in sync and rebroadcasts periodically, until `cancel` fires.
     ///
     /// # Errors
     /// A sync pass panicked.
@@ -595,8 +595,6 @@ impl WalletService {
         context: WalletContext,
         cancel: CancellationToken,
     ) -> Result<(), JoinError> {
-        let (service, inner) = (self.clone(), context.clone());
-        spawn_blocking(move || service.rebroadcast_unloaded(&inner)).await?;
         let mut last_rebroadcast = Instant::now();
         let height = || context.reader().tip().height;
         loop {

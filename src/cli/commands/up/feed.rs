@@ -1,13 +1,13 @@
 //! Says in sentences what happens at a node, and summarises bursts.
 
-use std::mem::{Discriminant, discriminant};
 use std::time::{Duration, Instant};
 
 use crossterm::style::Stylize;
 use itertools::Itertools;
 use quarry_core::primitives::Amount;
 use quarry_core::util::format::count;
-use quarry_node::node::{Activity, ActivityWatch, Payment, PaymentKind, PaymentState, Reorg};
+use quarry_node::node::{Activity, ActivityWatch, Reorg};
+use quarry_node::rpc::results::{Direction, PaymentState};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -28,7 +28,16 @@ pub(super) async fn print(screen: &Screen, mut watch: ActivityWatch, stop: &Canc
         .await
         .is_some()
     {
-        waiting.extend(watch.poll(stop).await);
+        // The screen shows the warnings of the log too.
+        let is_logged =
+            |it: &Activity| matches!(it, Activity::Payment(event) if event.is_warning());
+        waiting.extend(
+            watch
+                .poll(stop)
+                .await
+                .into_iter()
+                .filter(|it| !is_logged(it)),
+        );
         if waiting.is_empty() || Instant::now() < next_output || stop.is_cancelled() {
             continue;
         }
@@ -44,7 +53,7 @@ pub(super) async fn print(screen: &Screen, mut watch: ActivityWatch, stop: &Canc
     }
 }
 
-/// Logs the reorgs that take coins away, until `stop` is cancelled.
+/// Logs the reorgs that take rewards away, until `stop` is cancelled.
 pub(super) async fn log_losses(mut watch: ActivityWatch, stop: &CancellationToken) {
     while let Some(reorg) = watch.next_reorg(stop).await {
         if !reorg.lost.is_empty() {
@@ -58,7 +67,7 @@ pub(super) async fn log_losses(mut watch: ActivityWatch, stop: &CancellationToke
 enum Topic {
     Peer(bool),
     Block,
-    Payment(PaymentKind, Discriminant<PaymentState>),
+    Payment(Direction, PaymentState),
     Reorg,
     Skipped,
 }
@@ -67,7 +76,7 @@ fn topic(activity: &Activity) -> Topic {
     match activity {
         Activity::Peer { has_joined, .. } => Topic::Peer(*has_joined),
         Activity::Block { .. } => Topic::Block,
-        Activity::Payment(payment, state) => Topic::Payment(payment.kind, discriminant(state)),
+        Activity::Payment(event) => Topic::Payment(event.direction, event.state),
         Activity::Reorg(_) => Topic::Reorg,
         Activity::Skipped => Topic::Skipped,
     }
@@ -102,7 +111,7 @@ fn sentence(last: &Activity, group: &[&Activity]) -> String {
                 amounts.push(*reward);
                 mined += usize::from(*is_mined_here);
             }
-            Activity::Payment(payment, _) => amounts.push(payment.amount),
+            Activity::Payment(event) => amounts.push(event.amount),
             Activity::Reorg(reorg) => all_reorgs.push(reorg),
             Activity::Peer { .. } | Activity::Skipped => {}
         }
@@ -133,32 +142,21 @@ fn sentence(last: &Activity, group: &[&Activity]) -> String {
             }
             format!("{text} Your reward is {}.", coins(&amounts))
         }
-        Activity::Payment(payment, state) => {
-            let subject = payments(payment.kind, &amounts);
-            let was = if number == 1 { "was" } else { "were" };
-            let predicate = match state {
-                PaymentState::Unconfirmed => "arrived in the mempool".to_owned(),
-                PaymentState::Confirmed(height) if number == 1 => {
-                    format!("was confirmed in block {height}")
-                }
-                PaymentState::Confirmed(height) => format!("were confirmed, up to block {height}"),
-                PaymentState::Replaced => format!("{was} replaced by a fee bump or a double spend"),
-                PaymentState::Dropped => format!("{was} dropped from the mempool"),
-            };
-            match number {
-                1 => format!(
-                    "{subject} {predicate} ({}…).",
-                    &payment.txid.to_string()[..8]
-                ),
-                _ => format!("{subject} {predicate}."),
-            }
+        Activity::Payment(event) if number == 1 => {
+            format!("{event} ({}…).", &event.txid.to_string()[..8])
         }
+        Activity::Payment(event) => format!(
+            "{number} payments {} of {} in total are {}.",
+            event.direction.describe(),
+            coins(&amounts),
+            event.state.describe(None)
+        ),
         Activity::Reorg(_) => reorgs(&all_reorgs),
         Activity::Skipped => "Events came too fast, so some of them are not shown.".to_owned(),
     }
 }
 
-/// Says why blocks were disconnected, and what the operator has lost by that.
+/// Says why blocks were disconnected, and which rewards the operator has lost by that.
 fn reorgs(reorgs: &[&Reorg]) -> String {
     let blocks: u64 = reorgs.iter().map(|it| u64::from(it.disconnected)).sum();
     let blocks = count(blocks, "block");
@@ -176,44 +174,13 @@ fn reorgs(reorgs: &[&Reorg]) -> String {
             reorgs.len()
         ),
     };
-    let lost = reorgs
-        .iter()
-        .flat_map(|it| &it.lost)
-        .unique_by(|it| it.txid);
-    let lost = lost
-        .map(|&Payment { kind, amount, .. }| (kind, amount))
-        .into_group_map();
-    for (kind, amounts) in lost.iter().sorted() {
-        text += &match (kind, amounts.len()) {
-            (PaymentKind::Reward, number) => format!(
-                " You lost {} from {}.",
-                coins(amounts),
-                count(number, "block reward")
-            ),
-            (_, 1) => format!(" {} is no longer confirmed.", payments(*kind, amounts)),
-            _ => format!(" {} are no longer confirmed.", payments(*kind, amounts)),
-        };
-    }
-    if lost.keys().any(|kind| *kind != PaymentKind::Reward) {
-        text += " A payment is lost unless it returns to the mempool or confirms again.";
+    let lost = reorgs.iter().flat_map(|it| &it.lost).unique();
+    let lost = lost.map(|(_, amount)| *amount).collect_vec();
+    if !lost.is_empty() {
+        let rewards = count(lost.len(), "block reward");
+        text += &format!(" You lost {} from {rewards}.", coins(&lost));
     }
     text
-}
-
-/// The subject of a sentence about payments of one kind.
-fn payments(kind: PaymentKind, amounts: &[Amount]) -> String {
-    let (subject, total) = match amounts.len() {
-        1 => ("A payment".to_owned(), ""),
-        number => (format!("{number} payments"), " in total"),
-    };
-    let coins = coins(amounts);
-    match kind {
-        PaymentKind::Reward | PaymentKind::Received => {
-            format!("{subject} to you of {coins}{total}")
-        }
-        PaymentKind::Sent => format!("{subject} from you of {coins}{total}"),
-        PaymentKind::Internal => format!("{subject} between your own addresses"),
-    }
 }
 
 fn coins(amounts: &[Amount]) -> String {
@@ -227,6 +194,7 @@ fn coins(amounts: &[Amount]) -> String {
 #[cfg(test)]
 mod tests {
     use quarry_core::primitives::Txid;
+    use quarry_node::node::PaymentEvent;
 
     use super::*;
 
@@ -237,12 +205,15 @@ mod tests {
             .collect()
     }
 
-    fn payment(id: u8, kind: PaymentKind, coins: &str) -> Payment {
-        Payment {
-            txid: Txid::from_bytes([id; 32]),
-            kind,
+    fn payment(direction: Direction, coins: &str, state: PaymentState) -> Activity {
+        Activity::Payment(PaymentEvent {
+            txid: Txid::from_bytes([0xab; 32]),
+            direction,
             amount: coins.parse().unwrap(),
-        }
+            state,
+            description: state.describe(None),
+            was: None,
+        })
     }
 
     fn block(height: u32, is_mined_here: bool) -> Activity {
@@ -256,18 +227,17 @@ mod tests {
 
     #[test]
     fn few_activities_keep_their_order_and_their_details() {
-        let paid = payment(0xab, PaymentKind::Received, "1");
         let activities = [
             block(7, true),
-            Activity::Payment(paid, PaymentState::Unconfirmed),
+            payment(Direction::Received, "1", PaymentState::Pending),
             block(8, false),
-            Activity::Payment(paid, PaymentState::Confirmed(8)),
+            payment(Direction::Received, "1", PaymentState::Confirmed),
         ];
         let expected = [
             "This node found block 7. Your reward is 50 coins.",
-            "A payment to you of 1 coin arrived in the mempool (abababab…).",
+            "A payment to you of 1 coin is pending (abababab…).",
             "Block 8 arrived.",
-            "A payment to you of 1 coin was confirmed in block 8 (abababab…).",
+            "A payment to you of 1 coin is confirmed (abababab…).",
         ];
         assert_eq!(lines(&activities), expected);
     }
@@ -280,32 +250,30 @@ mod tests {
         };
         let mut activities = vec![peer(false)];
         for height in 1..=1_000 {
-            let sent = payment(1, PaymentKind::Sent, "0.5");
-            let sent = Activity::Payment(sent, PaymentState::Confirmed(height));
+            let sent = payment(Direction::Sent, "0.5", PaymentState::Confirmed);
             activities.extend([peer(true), block(height, height % 4 == 0), sent]);
         }
         let expected = [
             "Peer X left.",
             "1000 peers joined.",
             "This node found 250 of 1000 new blocks, up to height 1000. Your reward is 12500 coins.",
-            "1000 payments from you of 500 coins in total were confirmed, up to block 1000.",
+            "1000 payments from you of 500 coins in total are confirmed.",
         ];
         assert_eq!(lines(&activities), expected);
     }
 
     #[test]
     fn reorg_names_its_cause_and_counts_each_loss_once() {
-        let mut lost: Vec<_> = (0..37)
-            .map(|id| payment(id, PaymentKind::Reward, "50"))
+        let lost = (0..37)
+            .map(|id| (Txid::from_bytes([id; 32]), "50".parse().unwrap()))
             .collect();
-        lost.push(payment(99, PaymentKind::Received, "2.5"));
         let reorg = Reorg {
             fork_height: 0,
             disconnected: 38,
             is_invalidated: false,
             lost,
         };
-        let losses = "You lost 1850 coins from 37 block rewards. A payment to you of 2.5 coins is no longer confirmed.";
+        let losses = "You lost 1850 coins from 37 block rewards.";
         let one = format!("A chain with more work replaced 38 blocks after height 0. {losses}");
         assert!(reorgs(&[&reorg]).starts_with(&one));
         let many = lines(&vec![Activity::Reorg(reorg); 4]).concat();

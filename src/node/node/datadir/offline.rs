@@ -17,7 +17,7 @@ use crate::chain::{
     PendingBlockResult, PreparedBlock, Revalidation, SettableClock, SubmitError, Tip,
     WriterFailure,
 };
-use crate::mempool::RejectError;
+use crate::mempool::{MempoolHandle, RejectError};
 use crate::miner::{self, GenerateError, GenerateOptions};
 use crate::node::mock_time;
 use crate::storage::StorageError;
@@ -225,6 +225,16 @@ impl OfflineChain {
         count: u32,
         more: u32,
     ) -> Result<Vec<BlockHash>, GenerateError> {
+        self.mine_with(None, payout, count, more)
+    }
+
+    pub(super) fn mine_with(
+        &self,
+        mempool: Option<&MempoolHandle>,
+        payout: PubkeyHash,
+        count: u32,
+        more: u32,
+    ) -> Result<Vec<BlockHash>, GenerateError> {
         let never = AtomicBool::new(false);
         let clock = self.time.clock();
         let wanted = GenerateOptions {
@@ -233,7 +243,7 @@ impl OfflineChain {
             more,
             tries: u64::MAX,
         };
-        miner::generate_with_options_blocking(self.chain(), None, &wanted, &clock, &never)
+        miner::generate_with_options_blocking(self.chain(), mempool, &wanted, &clock, &never)
     }
 
     /// Flushes and closes the database.

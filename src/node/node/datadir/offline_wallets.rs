@@ -24,8 +24,8 @@ const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub struct OfflineWallets {
     // The fields are dropped in this order, so that nothing outlives the chain.
     rpc: InProcess,
-    _mempool: MempoolThread,
-    _chain: OfflineChain,
+    mempool: MempoolThread,
+    chain: OfflineChain,
 }
 
 /// Stops the mempool when dropped.
@@ -69,14 +69,44 @@ impl OfflineWallets {
         };
         Ok(Self {
             rpc: InProcess::new(context)?,
-            _mempool: thread,
-            _chain: chain,
+            mempool: thread,
+            chain,
         })
     }
 
     /// Calls an RPC method on the wallet `wallet`.
     pub fn call(&self, wallet: &str, method: &str, params: Value) -> Result<Value, RpcError> {
         self.rpc.call(wallet, method, params)
+    }
+
+    /// Submits the wallets' unconfirmed payments to the mempool, as a node does at its start.
+    pub fn submit_unconfirmed(&self) {
+        let context = &self.rpc.context;
+        context.wallet.submit_unconfirmed(&context.wallet_context());
+    }
+
+    /// Whether the mempool has a transaction.
+    fn has_pending(&self) -> bool {
+        self.mempool
+            .0
+            .info_blocking()
+            .is_some_and(|info| info.count > 0)
+    }
+
+    /// Like [`OfflineChain::mine`], but the blocks include the mempool's transactions.
+    pub fn mine(
+        &self,
+        payout: PubkeyHash,
+        count: u32,
+        more: u32,
+    ) -> Result<Vec<BlockHash>, GenerateError> {
+        let mempool = Some(&self.mempool.0).filter(|_| self.has_pending());
+        self.chain.mine_with(mempool, payout, count, more)
+    }
+
+    /// Closes the wallets and the mempool.
+    pub fn into_chain(self) -> OfflineChain {
+        self.chain
     }
 
     /// Mines blocks that pay `payout`, until the transactions `txids` have left the mempool. Returns

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::blockchain::BlockId;
 use super::fields::{DecimalAmount, nullable};
+pub use crate::wallet_service::fate::{Direction, PaymentState};
 
 /// The result of `getaddressbalance`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -47,6 +48,8 @@ pub struct SendFrom {
     pub earlier: Option<Vec<Txid>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shallow_origin: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repeated: Option<bool>,
 }
 
 /// The result of `getwalletbalance`.
@@ -105,27 +108,15 @@ pub struct PaymentEntry {
     pub reason: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<Txid>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
 }
 
-/// Who pays whom.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum Direction {
-    Sent,
-    Received,
-    Internal,
-}
-
-/// The states that `docs/wallet.md` describes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum PaymentState {
-    Confirmed,
-    Pending,
-    Waiting,
-    Dropped,
-    Replaced,
-    Lost,
+impl PaymentEntry {
+    /// Returns the words that follow "the payment is".
+    pub fn describe_state(&self) -> String {
+        self.state.describe(self.reason.as_deref())
+    }
 }
 
 /// A wallet's rewards in the active chain, and those outside it.

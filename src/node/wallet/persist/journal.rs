@@ -5,9 +5,9 @@
 //! revealed. Replaying the lines in order rebuilds the state. A payment therefore has a constant
 //! cost, and the wallet file does not grow with the transactions sent.
 //!
-//! The journal holds no keys. Losing it loses only the outgoing transactions recorded nowhere else,
-//! with their metadata, and the newest addresses are revealed again unless they have received
-//! funds.
+//! The journal holds no private keys. Losing it loses only the idempotency keys, and the outgoing
+//! transactions recorded nowhere else, with their metadata. The newest addresses are then revealed
+//! again unless they have received funds.
 //!
 //! # Invariants
 //! - A line consists of a hex checksum, a space and an [`Entry`] in JSON. The checksum covers the
@@ -30,6 +30,7 @@ use serde::{Deserialize, Serialize};
 use super::format::OutgoingRecord;
 use super::io::{self, WriteLock};
 use super::outgoing::{Outgoing, OutgoingSet};
+use super::payment_ids::{PaymentId, PaymentIds};
 use crate::wallet::error::WalletError;
 use crate::wallet::keychain::hd::Branch;
 
@@ -46,6 +47,12 @@ const MIN_COMPACT_BYTES: u64 = 1 << 20;
 enum Entry {
     /// Adds or updates an outgoing transaction.
     Sent(OutgoingRecord),
+    /// Adds an idempotency key. A new payment is in the same line, so a crash leaves both or neither.
+    Keyed {
+        key: PaymentId,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        sent: Option<OutgoingRecord>,
+    },
     /// Marks an outgoing transaction as abandoned.
     Abandoned { chain: ChainId, txid: Txid },
     /// Removes an outgoing transaction that the mempool rejected.
@@ -95,6 +102,7 @@ pub(crate) struct Journal {
 #[derive(Debug, Default)]
 struct JournalState {
     sent: OutgoingSet,
+    ids: PaymentIds,
     /// Revealed addresses, oldest first.
     revealed: Vec<RevealedAddress>,
 }
@@ -117,6 +125,15 @@ impl Journal {
     /// Returns the outgoing transactions.
     pub(crate) const fn sent(&self) -> &OutgoingSet {
         &self.state.sent
+    }
+
+    pub(crate) const fn ids(&self) -> &PaymentIds {
+        &self.state.ids
+    }
+
+    /// Whether the journal has anything that the wallet file cannot hold.
+    pub(crate) fn has_payments(&self) -> bool {
+        self.sent().iter().next().is_some() || self.ids().iter().next().is_some()
     }
 
     /// Returns the number of lines skipped as invalid.
@@ -228,13 +245,14 @@ impl Journal {
         Ok(())
     }
 
-    /// Appends outgoing transactions. If compaction is due, first drops those for which
-    /// `is_settled` returns `true`.
+    /// Appends outgoing transactions, and the `key` of one of them. If compaction is due, first drops
+    /// those for which `is_settled` returns `true`.
     pub(crate) fn add(
         &mut self,
         lock: &WriteLock,
         chain: ChainId,
         sent: &[Outgoing],
+        mut key: Option<PaymentId>,
         mut is_settled: impl FnMut(&Outgoing) -> bool,
     ) -> Result<(), WalletError> {
         if self.prune_pending || self.read >= self.compact_from {
@@ -243,7 +261,16 @@ impl Journal {
             let settled: Vec<Txid> = settled.map(|(_, sent)| sent.txid).collect();
             self.prune(lock, chain, &settled)?;
         }
-        let record = |sent| Entry::Sent(OutgoingRecord::of(chain, sent));
+        let record = |sent: &Outgoing| {
+            let record = OutgoingRecord::of(chain, sent);
+            match key.take_if(|key| key.txid == sent.txid) {
+                Some(key) => Entry::Keyed {
+                    key,
+                    sent: Some(record),
+                },
+                None => Entry::Sent(record),
+            }
+        };
         self.append(lock, sent.iter().map(record).collect())
     }
 
@@ -305,23 +332,28 @@ impl Journal {
         self.append(lock, vec![Entry::Rejected { chain, txid }])
     }
 
-    /// Replaces all outgoing transactions of a chain.
-    pub(crate) fn replace_chain<'a>(
+    /// Replaces the outgoing transactions and idempotency keys of a chain with those of `saved`.
+    pub(crate) fn replace_chain(
         &mut self,
         lock: &WriteLock,
         chain: ChainId,
-        sent: impl Iterator<Item = &'a Outgoing>,
+        saved: Option<&Self>,
     ) -> Result<(), WalletError> {
-        let mut kept = OutgoingSet::default();
-        let others = self.state.sent.iter().filter(|(of, _)| *of != chain);
-        for (of, sent) in others
-            .cloned()
-            .chain(sent.map(|sent| (chain, sent.clone())))
-        {
-            kept.insert(of, sent);
+        let mut kept = JournalState {
+            revealed: self.state.revealed.clone(),
+            ..JournalState::default()
+        };
+        for (source, is_saved) in [(&*self, false)].into_iter().chain(saved.zip(Some(true))) {
+            let is_kept = |of: &ChainId| (*of == chain) == is_saved;
+            for (of, sent) in source.sent().iter().filter(|(of, _)| is_kept(of)) {
+                kept.sent.insert(*of, sent.clone());
+            }
+            for key in source.ids().iter().filter(|key| is_kept(&key.chain)) {
+                kept.ids.insert(key.clone());
+            }
         }
-        let before = std::mem::replace(&mut self.state.sent, kept);
-        self.rewrite(lock).inspect_err(|_| self.state.sent = before)
+        let before = std::mem::replace(&mut self.state, kept);
+        self.rewrite(lock).inspect_err(|_| self.state = before)
     }
 
     fn append(&mut self, lock: &WriteLock, entries: Vec<Entry>) -> Result<(), WalletError> {
@@ -378,6 +410,9 @@ impl Journal {
             let entry = Entry::Sent(OutgoingRecord::of(*chain, sent));
             write_line(&mut bytes, &self.wallet, &entry);
         }
+        for key in self.state.ids.iter().cloned() {
+            write_line(&mut bytes, &self.wallet, &Entry::Keyed { key, sent: None });
+        }
         for revealed in &self.state.revealed {
             write_line(&mut bytes, &self.wallet, &Entry::Revealed(*revealed));
         }
@@ -394,7 +429,16 @@ impl JournalState {
                 }
             }
             Entry::Abandoned { chain, txid } => self.sent.abandon(&chain, &txid),
-            Entry::Rejected { chain, txid } => self.sent.remove(&chain, &txid),
+            Entry::Keyed { key, sent } => {
+                self.ids.insert(key);
+                if let Some(record) = sent {
+                    self.apply(Entry::Sent(record));
+                }
+            }
+            Entry::Rejected { chain, txid } => {
+                self.sent.remove(&chain, &txid);
+                self.ids.remove(chain, txid);
+            }
             Entry::Revealed(revealed) => self.revealed.push(revealed),
         }
     }

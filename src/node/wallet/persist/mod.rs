@@ -11,3 +11,4 @@ pub(super) mod history;
 pub(super) mod io;
 pub(super) mod journal;
 pub(super) mod outgoing;
+pub(super) mod payment_ids;

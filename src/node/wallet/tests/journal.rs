@@ -8,7 +8,7 @@ use quarry_core::primitives::{Amount, ChainId, Coin, OutPoint, PubkeyHash, Txid}
 
 use super::super::persist::format::OutgoingRecord;
 use super::super::testing::transaction;
-use super::super::{Branch, Outgoing, Wallet, WalletCoin, WalletError};
+use super::super::{Branch, Outgoing, PaymentId, Wallet, WalletCoin, WalletError};
 use super::{COIN_TYPE, encrypted, plain};
 
 const CHAIN: ChainId = ChainId::from_bytes([1; 32]);
@@ -140,6 +140,73 @@ fn outgoing_txs_do_not_grow_wallet_file() {
     );
     wallet.refresh().expect("readable");
     assert_eq!(ids(&wallet), [sent(1).txid], "another process sees it, too");
+}
+
+fn record_keyed(wallet: &mut Wallet, number: u32) {
+    let sent = sent(number);
+    let key = PaymentId {
+        chain: CHAIN,
+        id: number.to_string(),
+        request: String::new(),
+        txid: sent.txid,
+        fee: Amount::ZERO,
+        change: Amount::ZERO,
+    };
+    wallet
+        .record_with_key(CHAIN, &[sent], Some(key), |_| false)
+        .unwrap();
+}
+
+fn has_key(path: &Path, id: &str) -> bool {
+    Wallet::open(path)
+        .unwrap()
+        .payment_ids()
+        .get(CHAIN, id)
+        .is_some()
+}
+
+#[test]
+fn torn_write_leaves_a_payment_with_its_key_or_neither() {
+    let (_dir, mut wallet) = plain();
+    record_keyed(&mut wallet, 1);
+    let whole = fs::read(journal_of(&wallet)).unwrap();
+    for length in (0..=whole.len()).rev().step_by(16) {
+        fs::write(journal_of(&wallet), &whole[..length]).unwrap();
+        let has_payment = !ids(&Wallet::open(wallet.path()).unwrap()).is_empty();
+        assert_eq!(
+            [has_payment, has_key(wallet.path(), "1")],
+            [length == whole.len(); 2]
+        );
+    }
+}
+
+#[test]
+fn key_outlasts_pruning_and_a_backup_but_not_a_rejection_or_a_rollback() {
+    let (dir, mut wallet) = plain();
+    record_keyed(&mut wallet, 1);
+    record_keyed(&mut wallet, 2);
+    wallet.forget_outgoing(CHAIN, sent(2).txid).unwrap();
+    assert!(!has_key(wallet.path(), "2"));
+    let large = transaction(&[OutPoint::NULL], vec![(PubkeyHash::ZERO, 1); 20_000], 0);
+    record(&mut wallet, Outgoing::new(large, 9));
+    wallet.prune_outgoing(CHAIN, |_| true).unwrap();
+    assert!(ids(&wallet).is_empty());
+    let [copy, restored] = ["copy.json", "restored.json"].map(|it| dir.path().join(it));
+    wallet.back_up(&copy).unwrap();
+    let saved = Wallet::restore_file(&restored, &copy).unwrap();
+    assert!(has_key(&restored, "1"));
+    assert!(
+        saved
+            .payment_ids()
+            .get(ChainId::from_bytes([2; 32]), "1")
+            .is_none()
+    );
+    record_keyed(&mut wallet, 3);
+    wallet.roll_back(&CHAIN, Some(&saved)).unwrap();
+    assert_eq!(
+        ["1", "3"].map(|id| has_key(wallet.path(), id)),
+        [true, false]
+    );
 }
 
 /// Each payment first reveals a change address, which can trigger a rewrite that prunes nothing.

@@ -138,7 +138,7 @@ impl TxStore {
         self.remove_mempool_tx(&txid);
         let children = match before {
             Some(before) if known.is_coinbase && before.view.credits == known.credits => {
-                let reward = Some(MissingAncestor::reward(known.seen));
+                let reward = Some(MissingAncestor::reward(known.seen, txid));
                 let lacks_later_reward = |child: &Entry| child.missing > reward;
                 self.unconfirmed
                     .move_reward(txid, height, lacks_later_reward)
@@ -215,7 +215,7 @@ impl TxStore {
             {
                 if known.is_coinbase {
                     known.place = TxStatus::Abandoned;
-                    let reward = Some(MissingAncestor::reward(known.seen));
+                    let reward = Some(MissingAncestor::reward(known.seen, known.txid));
                     let is_lost = |child: &Entry| child.abandoned && child.missing >= reward;
                     invalid.extend(
                         self.unconfirmed
@@ -225,7 +225,10 @@ impl TxStore {
                     affected.push(known.txid);
                 }
                 let entry = self.unconfirmed.new_entry(Arc::new(tx.clone()), known);
-                self.put(entry);
+                self.put(Entry {
+                    was_confirmed: true,
+                    ..entry
+                });
             }
         }
         self.update(affected);

@@ -392,6 +392,18 @@ impl TxStore {
         self.unconfirmed.iter().map(|it| it.view.txid).collect()
     }
 
+    /// Returns the same transactions, each with whether this store has disconnected its block.
+    pub(crate) fn unconfirmed_views(&self) -> impl Iterator<Item = (&WalletTx, bool)> {
+        self.unconfirmed
+            .iter()
+            .map(|it| (&it.view, it.was_confirmed))
+    }
+
+    /// Returns the transactions that are confirmed at or above `height`, in chain order.
+    pub(crate) fn confirmed_since(&self, height: u32) -> impl Iterator<Item = WalletTx> {
+        self.confirmed.since(height, Order::Ascending)
+    }
+
     /// Returns the outgoing transactions that are neither confirmed nor in the mempool.
     pub(crate) fn absent_outgoing(&self) -> impl Iterator<Item = &WalletTx> {
         let inactive = self.unconfirmed.inactive_outgoing();
@@ -444,10 +456,7 @@ impl TxStore {
 
     /// Like [`history`](Self::history), but omits transactions confirmed below `height`.
     pub fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
-        let confirmed = self
-            .confirmed
-            .since(height, Order::Ascending)
-            .map(Cow::Owned);
+        let confirmed = self.confirmed_since(height).map(Cow::Owned);
         confirmed.chain(self.unconfirmed.views(Order::Ascending))
     }
 }

@@ -51,14 +51,20 @@ impl TxStore {
     fn derive_missing(&self, entry: &Entry) -> Option<MissingAncestor> {
         let of_parent = |Entry { view, missing, .. }: &Entry| {
             let is_missing = !view.is_outgoing() && view.place != TxStatus::Mempool;
-            let (is_reward, seen) = (view.is_coinbase, view.seen);
-            (*missing).max(is_missing.then_some(MissingAncestor { is_reward, seen }))
+            let (is_reward, seen, txid) = (view.is_coinbase, view.seen, view.txid);
+            (*missing).max(is_missing.then_some(MissingAncestor {
+                is_reward,
+                seen,
+                txid,
+            }))
         };
         if self.mempool.contains_key(&entry.view.txid) {
             return None;
         }
-        let rewards = inputs(&entry.tx).filter_map(|it| self.unconfirmed.rewards.order(&it.txid));
-        let rewards = rewards.map(|order| MissingAncestor::reward(order.seen));
+        let rewards = inputs(&entry.tx).filter_map(|OutPoint { txid, .. }| {
+            let order = self.unconfirmed.rewards.order(&txid)?;
+            Some(MissingAncestor::reward(order.seen, txid))
+        });
         let others = self.unconfirmed.parents(entry).filter_map(of_parent);
         rewards.chain(others).max()
     }
@@ -156,6 +162,16 @@ impl TxStore {
     /// Returns whether a confirmed, mempool or inactive wallet transaction spends any output.
     pub(crate) fn has_spender(&self, point: &OutPoint) -> bool {
         self.reserved.contains_key(point) || self.confirmed.spender(point).is_some()
+    }
+
+    /// Returns the end of the chain of mempool transactions that the wallet has built on `txid`.
+    pub(crate) fn last_descendant(&self, txid: Txid) -> Option<Txid> {
+        let is_own = |child: &Txid| {
+            let view = self.unconfirmed.get(child).map(|entry| &entry.view);
+            view.is_some_and(|it| it.place == TxStatus::Mempool && it.fee.is_some())
+        };
+        let child = |parent: &Txid| self.unconfirmed.children(*parent).find(is_own);
+        std::iter::successors(child(&txid), child).last()
     }
 
     /// Returns the unconfirmed transactions that spend one of `entry`'s inputs, including itself.

@@ -29,6 +29,8 @@ pub(super) struct Entry {
     pub(super) conflicts: Vec<BlockConflict>,
     /// Derived, like the status.
     pub(super) missing: Option<MissingAncestor>,
+    /// Whether this store has disconnected its block.
+    pub(super) was_confirmed: bool,
 }
 
 /// A reward or a receipt that a transaction descends from, and that is neither confirmed nor in the
@@ -38,13 +40,15 @@ pub(crate) struct MissingAncestor {
     pub(crate) is_reward: bool,
     /// Unix time when the wallet first saw it.
     pub(crate) seen: u64,
+    pub(crate) txid: Txid,
 }
 
 impl MissingAncestor {
-    pub(super) const fn reward(seen: u64) -> Self {
+    pub(super) const fn reward(seen: u64, txid: Txid) -> Self {
         Self {
             is_reward: true,
             seen,
+            txid,
         }
     }
 }
@@ -89,6 +93,7 @@ impl Entry {
             abandoned: false,
             conflicts: Vec::new(),
             missing: None,
+            was_confirmed: false,
         }
     }
 

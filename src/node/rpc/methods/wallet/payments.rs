@@ -1,31 +1,38 @@
 //! `listpayments` and `getpayment`: what has become of each payment.
 
+use itertools::Either;
 use quarry_core::primitives::Amount;
 use serde_json::json;
 
-use crate::rpc::results::{
-    DecimalAmount, Direction, ListPayments, PaymentEntry, PaymentState, RewardTotals,
-};
+use crate::rpc::results::{DecimalAmount, ListPayments, PaymentEntry, RewardTotals};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::{Payee, WalletTx};
-use crate::wallet_service::fate::{Fate, total};
-use crate::wallet_service::{Error, OpenWallet};
+use crate::wallet::WalletTx;
+use crate::wallet_service::fate::{Effect, Fate, id_of, total};
+use crate::wallet_service::{Error, OpenWallet, idempotency};
 
 pub(crate) const GETPAYMENT: Method = Method {
     name: "getpayment",
     params: &[required("txid", Kind::Text, "The transaction id")],
     description: "Quarry: returns the state of a payment of the wallet, which need not be loaded. \
         `direction` is sent, received or internal. `state` is confirmed, pending (in the mempool), \
-        waiting, dropped, replaced or lost; the last four have a `reason`.",
+        waiting, dropped, replaced or lost; the last four have a `reason`. If others have added \
+        inputs, `amount` is the net amount.",
     result: "{\"txid\": \"hex\", \"direction\": \"str\", \"addresses\": [\"str\", ...], \
         \"amount\": n, \"fee\": n|null, \"time\": n, \"confirmations\": n, \"state\": \"str\", \
-        \"reason\": \"str\"|null, \"replaced_by\"?: \"hex\"} (object)",
+        \"reason\": \"str\"|null, \"replaced_by\"?: \"hex\", \"id\"?: \"str\"} (object)",
     run: getpayment,
 };
 
 pub(crate) const LISTPAYMENTS: Method = Method {
     name: "listpayments",
-    params: &[optional("count", Kind::Integer, "The number of payments").with_default("20")],
+    params: &[
+        optional("count", Kind::Integer, "The number of payments").with_default("20"),
+        optional(
+            "id",
+            Kind::Text,
+            "List only the payment with this idempotency key, or its fee bump, and no rewards",
+        ),
+    ],
     description: "Quarry: returns the latest payments of the wallet, which need not be loaded, \
         oldest first and as getpayment describes them. It also sums up the block rewards; the lost \
         ones are those that the active chain does not have.",
@@ -51,7 +58,13 @@ fn listpayments(call: &Call<'_>) -> RpcResult {
     call.read_wallet(|open| {
         let (mut payments, mut omitted) = (Vec::new(), 0);
         let [mut kept, mut lost] = [(0, Amount::ZERO); 2];
-        for tx in open.tx_store.newest_first() {
+        let listed = match call.args.text("id") {
+            Some(id) => {
+                Either::Left(idempotency::find(&call.wallet_context(), open, id).into_iter())
+            }
+            None => Either::Right(open.tx_store.newest_first()),
+        };
+        for tx in listed {
             if tx.is_coinbase {
                 let sum = if tx.place.is_confirmed() {
                     &mut kept
@@ -82,51 +95,24 @@ fn listpayments(call: &Call<'_>) -> RpcResult {
 }
 
 fn entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> PaymentEntry {
-    let (direction, outputs) = match (tx.is_outgoing(), tx.payees.is_empty()) {
-        (false, _) => (Direction::Received, tx.credits.to_vec()),
-        (true, false) => (Direction::Sent, tx.payees.to_vec()),
-        (true, true) => (Direction::Internal, without_change(open, tx)),
-    };
-    let fate = Fate::of(&call.wallet_context(), open, tx);
-    let (state, replaced_by) = match fate {
-        Fate::Confirmed => (PaymentState::Confirmed, None),
-        Fate::InMempool => (PaymentState::Pending, None),
-        Fate::Inactive | Fate::NotDownloaded | Fate::Contested => (PaymentState::Waiting, None),
-        Fate::Dropped => (PaymentState::Dropped, None),
-        Fate::Replaced(txid) => (PaymentState::Replaced, Some(txid)),
-        Fate::Lost(_) => (PaymentState::Lost, None),
-    };
+    let Effect {
+        direction,
+        outputs,
+        amount,
+    } = Effect::of(open, tx);
+    let context = call.wallet_context();
+    let fate = Fate::of(&context, open, tx);
     PaymentEntry {
         txid: tx.txid,
         direction,
         addresses: (outputs.iter().map(|it| call.context.address(it.hash))).collect(),
-        amount: DecimalAmount(total(&outputs)),
+        amount: DecimalAmount(amount),
         fee: tx.fee.map(DecimalAmount),
         time: tx.seen,
         confirmations: u32::try_from(open.tx_store.confirmations(tx.place)).unwrap_or(0),
-        state,
+        state: fate.state(),
         reason: fate.reason(),
-        replaced_by,
+        replaced_by: fate.replaced_by(),
+        id: id_of(&context, open, tx).map(str::to_owned),
     }
-}
-
-/// Returns the outputs of a payment to the wallet itself, except its change: the last of several
-/// outputs that goes to a change address, or back to an address that pays.
-fn without_change(open: &OpenWallet<'_>, tx: &WalletTx) -> Vec<Payee> {
-    let is_change = |it: &Payee| {
-        open.is_change(&it.hash)
-            || tx
-                .debits
-                .iter()
-                .any(|(_, coin)| coin.pubkey_hash == it.hash)
-    };
-    let mut outputs = tx.credits.to_vec();
-    if let Some(at) = outputs
-        .iter()
-        .rposition(is_change)
-        .filter(|_| outputs.len() > 1)
-    {
-        outputs.remove(at);
-    }
-    outputs
 }

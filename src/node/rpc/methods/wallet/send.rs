@@ -12,11 +12,12 @@ use crate::rpc::json::raw_transaction::{REPLACEABLE, output_amount};
 use crate::rpc::methods::util::ESTIMATE_MODE;
 use crate::rpc::results::{DecimalAmount, MergeOutputs, SendFrom};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::PaymentError;
 use crate::wallet::spend::coin_selection::INPUT_BYTES;
+use crate::wallet::{PaymentError, PaymentId};
 use crate::wallet_service::fate::{self, SHALLOW_DEPTH};
+use crate::wallet_service::idempotency::{KeyedRequest, check_payment_id};
 use crate::wallet_service::spend::{SpendRequest, TxMetadata};
-use crate::wallet_service::{Error, coins_to_merge, origin, spend};
+use crate::wallet_service::{Error, OpenWallet, coins_to_merge, origin, spend};
 
 /// The value of `sendfrom`'s `from` that stands for the whole wallet.
 const ANY_ADDRESS: &str = "*";
@@ -30,6 +31,12 @@ const VERBOSE: Param = optional(
     "verbose",
     Kind::Boolean,
     "Return an object that includes the fee (default: false)",
+);
+const ID: Param = optional(
+    "id",
+    Kind::Text,
+    "Quarry: an idempotency key. A call that repeats it pays nothing and returns the first payment; \
+     it fails with -4 if that is lost or dropped, and with -8 if a recipient or amount differs",
 );
 /// The result description of `sendtoaddress` and `sendmany`.
 const SEND_RESULT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \"change\": n, \"fee_reason\": \"str\"} (object)";
@@ -45,9 +52,10 @@ pub(crate) const SENDFROM: Method = Method {
         required("to", Kind::Text, "The recipient address"),
         required("amount", Kind::Amount, "The amount in coins"),
         FEE_RATE,
+        ID,
     ],
     description: "Quarry: sends an amount using only the coins of one wallet address. Unlike sendtoaddress, it returns -6 only if the funds are insufficient. `earlier` lists equal payments that are neither confirmed nor in the mempool, but could still confirm. `shallow_origin` is the height of a block with fewer than 6 confirmations whose loss would erase this payment.",
-    result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n, \"earlier\": [\"txid\", ...], \"shallow_origin\"?: n} (object)",
+    result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n, \"earlier\": [\"txid\", ...], \"shallow_origin\"?: n, \"repeated\"?: true|false} (object)",
     run: sendfrom,
 };
 
@@ -90,6 +98,7 @@ pub(crate) const SENDTOADDRESS: Method = Method {
         AVOID_REUSE,
         FEE_RATE,
         VERBOSE,
+        ID,
     ],
     description: "Sends an amount to an address. Change goes to a new address.",
     result: SEND_RESULT,
@@ -123,6 +132,7 @@ pub(crate) const SENDMANY: Method = Method {
         ESTIMATE_MODE,
         FEE_RATE,
         VERBOSE,
+        ID,
     ],
     description: "Sends to multiple addresses in one transaction.",
     result: SEND_RESULT,
@@ -139,23 +149,49 @@ fn from_and_to(call: &Call<'_>) -> Result<(Option<PubkeyHash>, PubkeyHash), RpcE
     Ok((from, call.args.required_address("to", version)?))
 }
 
+/// Parses the argument `id`, and returns it with the receipt of the payment that has used it.
+fn key_and_receipt(
+    call: &Call<'_>,
+    open: &OpenWallet<'_>,
+    request: &SpendRequest,
+) -> Result<(Option<KeyedRequest>, Option<PaymentId>), RpcError> {
+    let Some(id) = call.args.text(ID.name) else {
+        return Ok((None, None));
+    };
+    let id = check_payment_id(id).map_err(RpcError::invalid_parameter)?;
+    let key = KeyedRequest::new(id, request);
+    let receipt = key.first_receipt(&call.wallet_context(), open)?;
+    Ok((Some(key), receipt))
+}
+
 fn sendfrom(call: &Call<'_>) -> RpcResult {
     let (from, to) = from_and_to(call)?;
     let paid = call.args.positive_amount("amount")?;
     let (rate, _) = fees::requested_rate(call, None)?;
     let context = call.wallet_context();
+    let request = SpendRequest {
+        from,
+        max_fee: call.context.wallet.max_tx_fee(),
+        ..SpendRequest::new(vec![(to, paid)], rate)
+    };
     call.wallet()?.with_synced(|open| {
+        let (key, first) = key_and_receipt(call, open, &request)?;
+        if let Some(first) = first {
+            return Ok(json!(SendFrom {
+                txid: first.txid,
+                fee: DecimalAmount(first.fee),
+                change: DecimalAmount(first.change),
+                earlier: Some(Vec::new()),
+                shallow_origin: None,
+                repeated: Some(true),
+            }));
+        }
         spend::check_unlocked(open)?;
         if let Some(from) = from.filter(|from| !open.wallet.owns(from)) {
             let address = call.context.address(from);
             let message = format!("{address} is not an address of this wallet");
             return Err(RpcError::new(code::INVALID_ADDRESS_OR_KEY, message));
         }
-        let request = SpendRequest {
-            from,
-            max_fee: call.context.wallet.max_tx_fee(),
-            ..SpendRequest::new(vec![(to, paid)], rate)
-        };
         let prepared = spend::prepare(&context, open, request).map_err(|error| match error {
             Error::Payment(PaymentError::NotEnoughFunds { .. }) => error.into(),
             other => RpcError::of_spend(other, code::WALLET_ERROR),
@@ -168,13 +204,18 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
         let shallow_origin =
             highest.filter(|it| *it > 0 && store.confirmations_at(*it) < SHALLOW_DEPTH);
         let earlier = fate::repeated_by(&context, open, &prepared.tx);
-        let signed = spend::send(&context, open, prepared, TxMetadata::default())?;
+        let metadata = TxMetadata {
+            key,
+            ..TxMetadata::default()
+        };
+        let signed = spend::send(&context, open, prepared, metadata)?;
         Ok(json!(SendFrom {
             txid: signed.txid,
             fee: DecimalAmount(signed.fee),
             change: DecimalAmount(signed.change.unwrap_or(Amount::ZERO)),
             earlier: Some(earlier.into_iter().map(|(txid, _)| txid).collect()),
             shallow_origin,
+            repeated: None,
         }))
     })
 }
@@ -218,25 +259,35 @@ fn pay(call: &Call<'_>, request: SpendRequest, reason: FeeReason) -> RpcResult {
         ..request
     };
     let text = |name| call.args.text(name).unwrap_or_default().to_owned();
-    let metadata = TxMetadata {
-        comment: text("comment"),
-        to: text("comment_to"),
-        replaces: None,
-    };
     let context = call.wallet_context();
-    let signed = call.wallet()?.with_synced(|open| {
+    let (txid, fee, change) = call.wallet()?.with_synced(|open| {
+        let (key, first) = key_and_receipt(call, open, &request)?;
+        if let Some(first) = first {
+            return Ok((first.txid, first.fee, first.change));
+        }
         spend::check_unlocked(open)?;
         let prepared = spend::prepare(&context, open, request)
             .map_err(|error| RpcError::of_spend(error, code::WALLET_INSUFFICIENT_FUNDS))?;
-        Ok(spend::send(&context, open, prepared, metadata)?)
+        let metadata = TxMetadata {
+            comment: text("comment"),
+            to: text("comment_to"),
+            replaces: None,
+            key,
+        };
+        let signed = spend::send(&context, open, prepared, metadata)?;
+        Ok((
+            signed.txid,
+            signed.fee,
+            signed.change.unwrap_or(Amount::ZERO),
+        ))
     })?;
     if !call.args.boolean(VERBOSE.name).unwrap_or(false) {
-        return Ok(json!(signed.txid));
+        return Ok(json!(txid));
     }
     Ok(json!({
-        "txid": signed.txid,
-        "fee": DecimalAmount(signed.fee),
-        "change": DecimalAmount(signed.change.unwrap_or(Amount::ZERO)),
+        "txid": txid,
+        "fee": DecimalAmount(fee),
+        "change": DecimalAmount(change),
         "fee_reason": reason.name(),
     }))
 }

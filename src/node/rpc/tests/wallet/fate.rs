@@ -9,7 +9,7 @@ use super::states::EXTERNAL;
 use crate::rpc::tests::Node;
 
 impl Node {
-    fn state_of(&self, wallet: &str, txid: &Value) -> String {
+    pub(super) fn state_of(&self, wallet: &str, txid: &Value) -> String {
         let payment = self.wallet_call(wallet, "getpayment", json!([txid]));
         let [state, reason] = ["state", "reason"].map(|key| payment[key].as_str());
         [state, reason]
@@ -31,7 +31,7 @@ impl Node {
     }
 
     /// Makes the block that `fork_at` has replaced, and one more, the active chain again.
-    fn return_to(&self, block: &Value) {
+    pub(super) fn return_to(&self, block: &Value) {
         let height = &self.call("getblockheader", json!([block]))["height"];
         let rival = self.call("getblockhash", json!([height]));
         self.call("invalidateblock", json!([rival]));
@@ -58,15 +58,18 @@ fn payment_on_an_erased_reward_is_lost_and_named_when_it_is_repeated() {
     assert_eq!(listed["omitted"], 1);
     let rewards = r#"{"count":1,"amount":50.00000000,"lost_count":1,"lost_amount":50.00000000}"#;
     assert_eq!(listed["rewards"].to_string(), rewards);
-    // The wallet does not send it again when its reward returns.
+    // The wallet does not send it again when its reward returns, but another node could.
     node.return_to(&block);
     node.reload("");
-    assert!(node.state_of("", &first).starts_with("lost"));
+    assert!(
+        node.state_of("", &first)
+            .starts_with("dropped: it was abandoned")
+    );
 }
 
 #[test]
 fn conflicted_payment_returns_with_its_coins_unless_it_was_repeated() {
-    for (is_repeated, state) in [(false, "pending"), (true, "lost")] {
+    for (is_repeated, state) in [(false, "pending"), (true, "dropped")] {
         let node = Node::like_dev();
         node.mine_to_wallet("", 3);
         let coins = node.default_coins();
@@ -124,12 +127,83 @@ fn payment_on_an_erased_receipt_is_lost() {
     node.mine_elsewhere(1);
     let paid = node.wallet_call("shop", "sendtoaddress", json!([EXTERNAL, 2]));
     node.fork_at(1);
-    assert!(node.state_of("shop", &receipt).starts_with("dropped"));
-    let state = node.state_of("shop", &paid);
-    assert!(
-        state.starts_with("lost: its coins come from a payment"),
-        "{state}"
-    );
+    let state = node.state_of("", &receipt);
+    assert!(state.starts_with("lost: its coins come from the reward"));
+    node.reload("shop");
+    assert_eq!(node.state_of("shop", &receipt), state);
+    assert_eq!(node.state_of("shop", &paid), state);
+}
+
+#[test]
+fn reorg_is_evidence_for_a_wallet_that_was_closed() {
+    let node = Node::like_dev();
+    // This height takes two bytes in the coinbase.
+    node.mine_elsewhere(128);
+    let txid = node.pay_from_second_reward();
+    node.call("unloadwallet", json!([""]));
+    let block = node.fork_at(130);
+    assert!(node.state_of("", &txid).starts_with("lost"));
+    node.return_to(&block);
+    assert_eq!(node.state_of("", &txid), "pending");
+}
+
+#[test]
+fn replacement_is_the_same_payment_only_if_it_pays_the_recipient() {
+    let node = Node::like_dev();
+    let own = node.mine_to_wallet("", 1);
+    let shop = node.open_shop();
+    let [own, to] = [&own, &shop].map(|it| it.as_str().unwrap());
+    let cases = [
+        (json!([{ own: 3 }]), "lost"),
+        (json!([{ to: 2.9 }]), "lost"),
+        (json!([{ to: 3 }, { EXTERNAL: 1 }]), "replaced"),
+    ];
+    for (outputs, state) in cases {
+        let old = node.wallet_call("", "sendtoaddress", json!([shop, 3]));
+        assert_eq!(node.state_of("shop", &old), "pending");
+        node.wallet_call("", "bumpfee", json!([old, { "outputs": outputs }]));
+        assert!(!node.state_of("", &old).starts_with("lost"));
+        node.mine_elsewhere(1);
+        assert!(node.state_of("", &old).starts_with(state), "{outputs}");
+        assert_eq!(node.state_of("shop", &old), node.state_of("", &old));
+    }
+    // Here the recipient pays the higher fee.
+    let old = node.wallet_call("", "sendall", json!([[shop]]))["txid"].take();
+    assert_eq!(node.state_of("shop", &old), "pending");
+    node.wallet_call("", "bumpfee", json!([old, { "original_change_index": 0 }]));
+    for wallet in ["", "shop"] {
+        assert!(node.state_of(wallet, &old).starts_with("replaced"));
+    }
+}
+
+#[test]
+fn payment_stands_if_only_its_fee_bump_is_erased() {
+    let node = Node::like_dev();
+    node.mine_to_wallet("", 2);
+    let old = node.send_away(50)["txid"].take();
+    let bump = node.call("bumpfee", json!([old]))["txid"].take();
+    node.fork_at(2);
+    assert_eq!(node.state_of("", &old), "pending");
+    assert_eq!(node.call("getpayment", json!([bump]))["replaced_by"], old);
+}
+
+#[test]
+fn transaction_with_foreign_inputs_shows_the_net_amount() {
+    let node = Node::like_dev();
+    let (buyer, shop) = (node.mine_to_wallet("", 1), node.open_shop());
+    node.call("generatetoaddress", json!([1, shop]));
+    let inputs = ["", "shop"].map(|it| node.wallet_call(it, "listunspent", json!([]))[0].take());
+    let outputs = json!({ buyer.as_str().unwrap(): 48, shop.as_str().unwrap(): 52 });
+    let mut hex = node.call("createrawtransaction", json!([inputs, outputs]));
+    for wallet in ["", "shop"] {
+        hex = node.wallet_call(wallet, "signrawtransactionwithwallet", json!([hex]))["hex"].take();
+    }
+    let txid = node.call("sendrawtransaction", json!([hex]));
+    for (wallet, direction) in [("", "sent"), ("shop", "received")] {
+        let payment = node.wallet_call(wallet, "getpayment", json!([txid]));
+        assert_eq!(payment["direction"], direction);
+        assert_eq!(text(&payment["amount"]), "2.00000000");
+    }
 }
 
 #[test]
@@ -142,9 +216,12 @@ fn moved_wallet_delivers_its_payment_once_the_chain_has_its_reward() {
     new.call("restorewallet", json!(["moved", copy]));
     assert!(new.state_of("moved", &txid).starts_with("waiting"));
     // A new node mines before it meets its network.
+    new.chain.clock.fetch_add(3_600, Ordering::Relaxed);
     new.mine_elsewhere(1);
     new.reload("moved");
     for height in 1..=3 {
+        let state = new.state_of("moved", &txid);
+        assert!(state.starts_with("waiting: its coins come"), "{state}");
         let hash = old.call("getblockhash", json!([height]));
         new.call(
             "submitblock",
@@ -202,4 +279,19 @@ fn reading_a_wallet_does_not_load_it() {
     assert_eq!(node.call("listwallets", json!([])), json!([""]));
     let missing = node.request_at("/wallet/other", "listpayments", json!([]));
     assert_eq!(missing["error"]["code"], -18);
+}
+
+#[test]
+fn wallet_that_was_only_read_can_be_replaced_and_loaded() {
+    let node = Node::like_dev();
+    node.call("generatetoaddress", json!([1, node.open_shop()]));
+    node.call("unloadwallet", json!(["shop"]));
+    let balance = || node.wallet_call("shop", "getwalletbalance", json!([]))["balance"].as_f64();
+    assert_eq!(balance(), Some(50.0));
+    let wallets = node.dir.path().join("wallets");
+    std::fs::remove_dir_all(&wallets).unwrap();
+    crate::wallet::Wallet::create(wallets.join("shop.json"), None).unwrap();
+    assert_eq!(balance(), Some(0.0));
+    node.call("loadwallet", json!(["shop"]));
+    assert_eq!(balance(), Some(0.0));
 }

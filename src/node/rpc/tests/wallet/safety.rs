@@ -71,6 +71,43 @@ fn payments_spend_the_oldest_reward_and_then_its_change() {
 }
 
 #[test]
+fn among_deep_coins_the_confirmed_ones_come_first() {
+    let node = Node::like_dev();
+    node.mine_to_wallet("", 102);
+    let [first, second] = [7, 8].map(|amount| node.send_away(amount)["txid"].take());
+    assert_eq!(node.parents(&second), [node.reward_at(2)]);
+    node.call("bumpfee", json!([first]));
+    let third = node.call("sendfrom", json!(["*", EXTERNAL, 1, 10]));
+    assert_eq!(text(&third["fee"]), "0.00002260");
+    // The next reward has only 99 confirmations.
+    let [fourth, fifth] = [1, 2].map(|amount| node.send_away(amount)["txid"].take());
+    assert_eq!(node.parents(&fourth), std::slice::from_ref(&second));
+    let error = node.request_at("/", "bumpfee", json!([second]))["error"].to_string();
+    assert!(error.contains(fifth.as_str().unwrap()), "{error}");
+}
+
+#[test]
+#[ignore = "`make test-long` runs it"]
+fn confirmed_coin_is_spent_beside_a_hundred_full_chains_long_variant() {
+    let node = Node::like_dev();
+    node.mine_to_wallet("", 3);
+    let shop = node.open_shop();
+    // The shop gets 102 coins, on each of which 25 payments chain.
+    for _ in 0..6 {
+        for _ in 0..17 {
+            node.wallet_call("", "sendtoaddress", json!([shop, 1]));
+        }
+        node.mine_elsewhere(1);
+    }
+    node.call("generatetoaddress", json!([1, shop]));
+    let pay = || node.wallet_call("shop", "sendtoaddress", json!([EXTERNAL, 0.001]));
+    for _ in 0..102 * 25 {
+        pay();
+    }
+    assert_eq!(node.parents(&pay()), [node.reward_at(10)]);
+}
+
+#[test]
 fn several_old_coins_come_before_one_young_coin_that_matches() {
     let node = Node::like_dev();
     node.mine_to_wallet("", 3);

@@ -1,0 +1,210 @@
+//! The wallet's events: one for each change in the state of a payment. As in BDK, they are the
+//! difference between two syncs.
+
+use std::collections::{BTreeSet, HashMap};
+use std::path::PathBuf;
+use std::{fmt, fs, io};
+
+use quarry_core::os::files::{Readers, create_private_dir_all, write_atomic};
+use quarry_core::primitives::{Amount, BlockHash, Txid};
+use quarry_core::util::format::count;
+use quarry_core::util::log;
+
+use super::{Direction, Effect, Fate, PaymentState};
+use crate::wallet::{TxStatus, WalletTx};
+use crate::wallet_service::rescan::last_active;
+use crate::wallet_service::{OpenWallet, WalletContext};
+
+/// A payment that is first seen deeper in the chain causes no event. Otherwise a download would
+/// read all the wallet's rewards again.
+const MAX_NEW_DEPTH: u32 = 1_000;
+/// Further warnings of one sync are logged at the level `info`, which a terminal does not show.
+const MAX_WARNINGS: usize = 5;
+
+/// A payment has a new state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct PaymentEvent {
+    pub txid: Txid,
+    pub direction: Direction,
+    pub amount: Amount,
+    pub state: PaymentState,
+    /// The state in words, with its reason or its block.
+    pub description: String,
+    /// The state that has ended, if it was one that the owner may have acted on.
+    pub was: Option<PaymentState>,
+}
+
+impl PaymentEvent {
+    /// Whether the owner may have to act. The log then has the event as a warning.
+    pub fn is_warning(&self) -> bool {
+        self.was.is_some() || self.state.has_failed()
+    }
+}
+
+impl fmt::Display for PaymentEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (who, coins) = (self.direction.describe(), count(self.amount, "coin"));
+        write!(f, "A payment {who} of {coins} is ")?;
+        if let Some(was) = self.was {
+            write!(f, "no longer {}: it is ", was.describe(None))?;
+        }
+        f.write_str(&self.description)
+    }
+}
+
+/// What has been reported of one wallet.
+#[derive(Debug)]
+pub(crate) struct Reporter {
+    tip: (BlockHash, u32),
+    /// The unconfirmed transactions at the last sync, or `None` before the first.
+    known: Option<HashMap<Txid, (TxStatus, PaymentState)>>,
+    /// The reported losses. They are saved in `path`, so that a start reports only the others.
+    lost: BTreeSet<Txid>,
+    path: PathBuf,
+}
+
+impl Reporter {
+    /// Starts to report the confirmations above the block `tip`.
+    pub(crate) fn new(open: &OpenWallet<'_>, tip: (BlockHash, u32)) -> Self {
+        let path = open.index.path().with_extension("lost");
+        // Without the file, the losses are only reported again.
+        let lost = serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
+        Self {
+            tip,
+            known: None,
+            lost,
+            path,
+        }
+    }
+
+    /// Logs and returns the events since the last call.
+    pub(crate) fn update(
+        &mut self,
+        context: &WalletContext,
+        open: &OpenWallet<'_>,
+        wallet: &str,
+    ) -> Vec<PaymentEvent> {
+        let events = self.compare(context, open);
+        log_all(wallet, &events);
+        let mut has_changed = false;
+        for event in &events {
+            has_changed |= match event.state {
+                PaymentState::Lost => self.lost.insert(event.txid),
+                _ => self.lost.remove(&event.txid),
+            };
+        }
+        if has_changed && let Err(error) = self.save() {
+            log::debug!(wallet, %error, "cannot save the reported losses");
+        }
+        events
+    }
+
+    fn save(&self) -> io::Result<()> {
+        self.path.parent().map_or(Ok(()), create_private_dir_all)?;
+        write_atomic(&self.path, &serde_json::to_vec(&self.lost)?, Readers::Owner)
+    }
+
+    fn compare(&mut self, context: &WalletContext, open: &OpenWallet<'_>) -> Vec<PaymentEvent> {
+        let (store, is_first) = (&*open.tx_store, self.known.is_none());
+        let mut before = self.known.take().unwrap_or_default();
+        let (mut known, mut events) = (HashMap::new(), Vec::new());
+        for (tx, was_confirmed) in store.unconfirmed_views() {
+            let old = before.remove(&tx.txid);
+            // Dead transactions accumulate, and their evidence is on disk.
+            let is_dead = |state| {
+                let lacks_reward = store
+                    .missing_ancestor(&tx.txid)
+                    .is_some_and(|it| it.0.is_reward);
+                tx.place.conflicting_block().is_some()
+                    || (state == PaymentState::Lost && lacks_reward)
+            };
+            if let Some(old) = old.filter(|it| it.0 == tx.place && is_dead(it.1)) {
+                known.insert(tx.txid, old);
+                continue;
+            }
+            let fate = Fate::of(context, open, tx);
+            let (state, was_lost) = (fate.state(), self.lost.contains(&tx.txid));
+            known.insert(tx.txid, (tx.place, state));
+            let is_new = match fate {
+                Fate::Lost(_) => !was_lost,
+                Fate::InMempool if is_first => true,
+                // The evidence of a loss has become too old, or a new node lacks the chain.
+                Fate::Missing(_) | Fate::Dropped if was_lost => false,
+                _ if is_first => was_lost || was_confirmed,
+                _ => old.is_none_or(|it| it.1 != state),
+            };
+            if is_new {
+                events.push(self.event(open, tx, fate, was_confirmed && old.is_none()));
+            }
+        }
+
+        // What is left of `before` has confirmed.
+        let mut awaited: BTreeSet<Txid> = before.into_keys().collect();
+        awaited.extend(
+            self.lost
+                .iter()
+                .filter(|it| is_first && !known.contains_key(*it)),
+        );
+        let old_tip = std::mem::replace(&mut self.tip, store.tip());
+        let fork = last_active(context.reader(), old_tip).unwrap_or(self.tip).1;
+        for tx in store.confirmed_since(fork.max(self.tip.1.saturating_sub(MAX_NEW_DEPTH)) + 1) {
+            if !tx.is_coinbase {
+                awaited.remove(&tx.txid);
+                events.push(self.event(open, &tx, Fate::Confirmed, false));
+            }
+        }
+        let deep = awaited.iter().filter_map(|txid| store.transaction(txid));
+        events.extend(deep.map(|tx| self.event(open, &tx, Fate::Confirmed, false)));
+        self.known = Some(known);
+        events
+    }
+
+    fn event(
+        &self,
+        open: &OpenWallet<'_>,
+        tx: &WalletTx,
+        fate: Fate,
+        was_confirmed: bool,
+    ) -> PaymentEvent {
+        let Effect {
+            direction, amount, ..
+        } = Effect::of(open, tx);
+        let was_lost = self.lost.contains(&tx.txid).then_some(PaymentState::Lost);
+        PaymentEvent {
+            txid: tx.txid,
+            direction,
+            amount,
+            state: fate.state(),
+            description: match tx.place {
+                TxStatus::Block { height, .. } => format!("{fate} in block {height}"),
+                _ => fate.to_string(),
+            },
+            was: was_lost.or(was_confirmed.then_some(PaymentState::Confirmed)),
+        }
+    }
+}
+
+fn log_all(wallet: &str, events: &[PaymentEvent]) {
+    // The default wallet's name is empty.
+    let (wallet, mut warnings) = (Some(wallet).filter(|name| !name.is_empty()), 0);
+    for event in events {
+        warnings += usize::from(event.is_warning());
+        if event.is_warning() && warnings <= MAX_WARNINGS {
+            log::warn!(wallet, txid = %event.txid, "{event}");
+        } else {
+            log::info!(wallet, txid = %event.txid, "{event}");
+        }
+    }
+    if warnings > MAX_WARNINGS {
+        let lost = events
+            .iter()
+            .filter(|it| it.state == PaymentState::Lost)
+            .count();
+        log::warn!(
+            wallet,
+            "{warnings} payments have changed their state ({lost} lost); the command \
+             `wallet history` lists them"
+        );
+    }
+}

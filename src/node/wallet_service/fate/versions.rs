@@ -1,0 +1,92 @@
+//! Two transactions are versions of one payment if they conflict and pay the same recipients, apart
+//! from the fee.
+
+use itertools::Itertools;
+use quarry_core::primitives::{Amount, Transaction, Txid};
+
+use super::Effect;
+use crate::wallet::{Payee, TxStatus, WalletTx};
+use crate::wallet_service::{OpenWallet, WalletContext, wallet_transaction};
+
+/// Finds the confirmed or mempool transaction that is another version of `tx`.
+pub(super) fn replacement(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    tx: &WalletTx,
+) -> Option<Txid> {
+    let rivals = open.tx_store.wallet_conflicts(tx).into_iter();
+    let mut rivals = rivals.filter_map(|txid| open.tx_store.transaction(&txid));
+    let found = rivals.find(|other| {
+        (other.place.is_confirmed() || other.place == TxStatus::Mempool)
+            && is_version(context, open, tx, other)
+            && id_of(context, open, tx) == id_of(context, open, other)
+    });
+    found.map(|it| it.txid)
+}
+
+/// Returns the idempotency key of a transaction, or of another version of it.
+pub(crate) fn id_of<'a>(
+    context: &WalletContext,
+    open: &'a OpenWallet<'_>,
+    tx: &WalletTx,
+) -> Option<&'a str> {
+    let ids = open.wallet.payment_ids();
+    let inherited = || {
+        let rivals = open.tx_store.wallet_conflicts(tx).into_iter();
+        let rivals = rivals.filter_map(|txid| open.tx_store.transaction(&txid));
+        let versions = rivals.filter(|first| is_version(context, open, first, tx));
+        ids.latest_of(open.chain, versions.map(|it| it.txid))
+    };
+    let found = ids.latest_of(open.chain, [tx.txid]).or_else(inherited);
+    found.map(|it| it.id.as_str())
+}
+
+/// Whether `other`, which conflicts with `tx`, makes its payment.
+fn is_version(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    tx: &WalletTx,
+    other: &WalletTx,
+) -> bool {
+    let fee_difference = match tx.fee.zip(other.fee) {
+        // That is an equal payment from another copy of the wallet, whose user expects both to arrive.
+        Some((fee, other_fee)) if fee == other_fee => return false,
+        Some((fee, other_fee)) => fee.units().abs_diff(other_fee.units()),
+        None => foreign_fee_difference(context, open, [tx, other]).unwrap_or(0),
+    };
+    let tolerance = Amount::from_units(fee_difference).unwrap_or(Amount::ZERO);
+    pays_the_same(&Effect::of(open, tx).outputs, other, tolerance)
+}
+
+/// A recipient does not know the fees, but knows their difference if the inputs are the same.
+fn foreign_fee_difference(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    pair: [&WalletTx; 2],
+) -> Option<u64> {
+    let [one, other] = pair.map(|it| wallet_transaction(context, open, &it.txid).ok().flatten());
+    let (one, other) = (one?, other?);
+    let inputs = |tx: &Transaction| tx.inputs.iter().map(|it| it.previous_output).sorted();
+    let paid = |tx: &Transaction| -> u64 {
+        let values = tx.outputs.iter().filter_map(|it| it.value.check().ok());
+        values.map(Amount::units).sum()
+    };
+    inputs(&one)
+        .eq(inputs(&other))
+        .then(|| paid(&one).abs_diff(paid(&other)))
+}
+
+/// Whether `tx` has each of `outputs`, with values that differ by at most `tolerance` in total.
+pub(crate) fn pays_the_same(outputs: &[Payee], tx: &WalletTx, tolerance: Amount) -> bool {
+    let all = tx.payees.iter().chain(&tx.credits);
+    let mut values = all.map(|it| (it.hash, it.value.units())).into_group_map();
+    let differences = outputs.iter().map(|output| {
+        let difference = |value: u64| value.abs_diff(output.value.units());
+        let values = values.get_mut(&output.hash)?;
+        let nearest = values.iter().position_min_by_key(|it| difference(**it))?;
+        Some(difference(values.swap_remove(nearest)))
+    });
+    differences
+        .sum::<Option<u64>>()
+        .is_some_and(|sum| sum <= tolerance.units())
+}

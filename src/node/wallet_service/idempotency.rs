@@ -1,0 +1,100 @@
+//! Idempotency keys: a request that repeats a key pays nothing, and gets the first receipt.
+
+use std::borrow::Cow;
+
+use itertools::Itertools;
+use quarry_core::primitives::{Amount, ChainId, sha256};
+
+use super::context::WalletContext;
+use super::error::Error;
+use super::fate::Fate;
+use super::loaded::OpenWallet;
+use super::spend::SpendRequest;
+use crate::wallet::{PaymentId, SignedTransaction, WalletTx};
+
+/// The longest key in characters, as in Stripe's API.
+const MAX_CHARACTERS: usize = 255;
+
+/// Returns `id` if it is a valid idempotency key, or else what is wrong with it.
+pub fn check_payment_id(id: &str) -> Result<String, String> {
+    let length = id.chars().count();
+    if id.trim().is_empty() {
+        Err("the ID is empty; use a text that is unique to this payment".to_owned())
+    } else if length > MAX_CHARACTERS {
+        Err(format!(
+            "the ID has {length} characters, but may have at most {MAX_CHARACTERS}"
+        ))
+    } else {
+        Ok(id.to_owned())
+    }
+}
+
+/// A key, and what a request asks for under it.
+#[derive(Debug)]
+pub(crate) struct KeyedRequest {
+    id: String,
+    request: String,
+}
+
+impl KeyedRequest {
+    /// Only the recipients and their amounts count, so that a retry may have a new fee estimate.
+    pub(crate) fn new(id: String, request: &SpendRequest) -> Self {
+        let mut bytes = Vec::new();
+        for (hash, amount) in request.recipients.iter().sorted() {
+            bytes.extend(hash.as_bytes());
+            bytes.extend(amount.units().to_le_bytes());
+        }
+        let request = hex::encode(sha256(&bytes));
+        Self { id, request }
+    }
+
+    /// Returns the receipt of the payment that has used the key, if there is one.
+    ///
+    /// # Errors
+    /// That payment has other recipients or amounts, or has failed.
+    pub(crate) fn first_receipt(
+        &self,
+        context: &WalletContext,
+        open: &OpenWallet<'_>,
+    ) -> Result<Option<PaymentId>, Error> {
+        let Some(first) = open.wallet.payment_ids().get(open.chain, &self.id) else {
+            return Ok(None);
+        };
+        let (id, txid) = (self.id.clone(), first.txid);
+        if first.request != self.request {
+            return Err(Error::IdInUse { id, txid });
+        }
+        match find(context, open, &id).map(|tx| Fate::of(context, open, &tx)) {
+            Some(fate) if fate.state().has_failed() => {
+                let state = fate.to_string();
+                Err(Error::IdFailed { id, txid, state })
+            }
+            _ => Ok(Some(first.clone())),
+        }
+    }
+
+    pub(super) fn record(self, chain: ChainId, signed: &SignedTransaction) -> PaymentId {
+        PaymentId {
+            chain,
+            id: self.id,
+            request: self.request,
+            txid: signed.txid,
+            fee: signed.fee,
+            change: signed.change.unwrap_or(Amount::ZERO),
+        }
+    }
+}
+
+/// Returns the current version of the payment with the key `id`.
+pub(crate) fn find<'a>(
+    context: &WalletContext,
+    open: &'a OpenWallet<'_>,
+    id: &str,
+) -> Option<Cow<'a, WalletTx>> {
+    let first = open.wallet.payment_ids().get(open.chain, id)?;
+    let first = open.tx_store.transaction(&first.txid)?;
+    match Fate::of(context, open, &first).replaced_by() {
+        Some(txid) => open.tx_store.transaction(&txid),
+        None => Some(first),
+    }
+}
