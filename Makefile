@@ -167,7 +167,7 @@ test-all: ## Run `make test` and all other suites, the calibration, the check fo
 	$(MAKE) fuzz SECONDS=5
 
 test-containers: dist #- Test the image alone and under Compose, the Helm chart and the Debian package; needs Docker
-	@deploy/setup tests kubernetes
+	@deploy/setup tests kubernetes clients
 	$(NEXTEST) --run-ignored all --no-capture --test containers $(ARGS)
 
 compat: ## Check the interface, stored data and Rust API of every release (docs/compatibility.md)

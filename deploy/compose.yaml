@@ -1,4 +1,4 @@
-# A mining network with a dashboard: docker compose -f deploy/compose.yaml up --build --scale node=3
+# A mining network with a dashboard. `docker compose up` in the repository's root starts it.
 #
 # Works with Compose v2 and with docker-compose 1.29. The nodes find each other by mDNS on the network that compose
 # makes; no peer addresses are configured.
@@ -21,14 +21,16 @@ services:
       - QUARRY_EXPLORER_LISTEN=0.0.0.0:7669
       # Docker chooses that port, so the node prints how to find it instead of a URL.
       - QUARRY_PUBLISHED_PORT=0
-      # For the lab, which has a password. The port is not published.
+      # For the lab and for applications, which need the password.
       - QUARRY_RPC_LISTEN=0.0.0.0:7668
-      # dev, regtest or the path of a spec file inside the container, such as /etc/quarry/lab.toml, when set.
+      # dev, regtest or the path of a spec file inside the container, such as /etc/quarry/lab.toml. The volume remembers it.
       - QUARRY_CHAIN
       # On regtest, mDNS is off unless it is enabled explicitly.
       - QUARRY_NO_MDNS=false
       # `true` leaves the blocks to `quarry mine`, as on regtest unless it is `false`.
       - QUARRY_NO_MINE
+      # The address that all nodes mine to, when set. Otherwise each mines to its own wallet.
+      - QUARRY_MINING_ADDRESS
       # Hashes per second while no lab is attached, when set.
       - QUARRY_HASH_RATE
       # Host names to accept besides those of the compose network, when set.
@@ -37,7 +39,8 @@ services:
       # One volume for the service, with one directory per replica (see deploy/replica).
       - data:/data
     ports:
-      # The explorer, on a free port of the host's loopback, another for each replica.
+      # RPC and the explorer, on free ports of the host's loopback, others for each replica.
+      - "127.0.0.1::7668"
       - "127.0.0.1::7669"
     init: true
     restart: unless-stopped

@@ -60,6 +60,13 @@ fn compose_network_keeps_its_chain_and_stays_open() {
     run_script("tests/containers/open.sh");
 }
 
+/// Runs `docker compose up` in the repository's root, and the guide's pytest recipe.
+#[test]
+#[ignore = "`make test-containers` runs it"]
+fn compose_in_the_root_serves_a_fixed_link_and_an_application() {
+    run_script("tests/containers/root.sh");
+}
+
 /// Runs the `docker run` command that docs/containers.md gives to users of macOS and Windows.
 #[test]
 #[ignore = "`make test-containers` runs it"]

@@ -63,11 +63,21 @@ def help_as_markdown(text: str) -> str:
     return re.sub(r"`[^`]*`|(?<!\w)'([^']+)'|(--[a-z-]+)", lambda found: f"`{found[1] or found[0].strip('`')}`", text)
 
 
+def whole_help(quarry: Quarry, *words: str) -> str:
+    """Returns the help with one line for each entry. `-h` has that form, but may be a selection."""
+    short = quarry(*words, "-h")
+    if "Show all commands and options" not in short:
+        return short
+    text = re.sub(r"(?m)^( {2,6}-.*)\n {10}", r"\1  ", quarry(*words, "--help"))
+    text = re.sub(r"\n\s*\n {10}|\n {10}", " ", text)
+    return re.sub(r"\n\n(?= +-)", "\n", text)
+
+
 class Command:
-    """A command and its subcommands, as `-h` describes them."""
+    """A command and its subcommands, as the help describes them."""
 
     def __init__(self, quarry: Quarry, *words: str) -> None:
-        about, usage, *sections = quarry(*words, "-h").split("\n\n")
+        about, usage, *sections = whole_help(quarry, *words).split("\n\n")
         self.name = " ".join(words)
         self.about = help_as_markdown(about)
         self.usage = usage.removeprefix("Usage: quarry ").replace(" [OPTIONS]", "")

@@ -219,7 +219,7 @@ pub(crate) fn running_node(context: &Context) -> CliResult<Client> {
 
 /// Returns a hint for reaching a running node that the user probably meant, but that uses another
 /// data directory or network than this command.
-fn other_node_hint(context: &Context) -> Option<String> {
+pub(crate) fn other_node_hint(context: &Context) -> Option<String> {
     lab_hint(context).or_else(|| other_network_hint(context))
 }
 

@@ -7,6 +7,7 @@
 //! | `term` | output, progress bars, status line, keyboard and passphrase prompts |
 //! | `context` | data directory, settings and chain spec of a command |
 //! | `foreground`, `detach` | runtime, signals and log of `up` and `network`; their `--detach` |
+//! | `deletion` | ends a node or a lab whose directory is deleted |
 //! | `backend` | chain queries, over RPC or on the database |
 //! | `wallet_access` | opening, creating and unlocking the wallet file |
 //! | `wallet_client` | the wallet's RPC methods, in a node or in this process |
@@ -21,6 +22,7 @@ mod block_json;
 mod bounded_log;
 mod commands;
 mod context;
+mod deletion;
 mod detach;
 mod error;
 mod foreground;

@@ -21,7 +21,7 @@ class Node:
 
     def __init__(self, quarry):
         ports = [part for flag in ("--listen", "--rpc-listen", "--explorer-listen") for part in (flag, "127.0.0.1:0")]
-        flags = ["--no-mine", "--no-mdns", "--node-name", "alice", *ports]
+        flags = ["--hash-rate=0", f"--mining-address={OWNER}", "--no-mdns", "--node-name", "alice", *ports]
         quarry.spawn("--chain", "regtest", "up", *flags, stdout=subprocess.DEVNULL)
         directory = quarry.datadir / "regtest"
         deadline = time.monotonic() + TIMEOUT_SECONDS
@@ -128,6 +128,19 @@ def test_search_accepts_shortened_hashes(page, node):
     expect(page).to_have_url(f"{node.url}/tx/{node.lost}")
     search(page, "<b>x")
     expect(page.locator("main")).to_contain_text("Invalid search '<b>x'")
+
+
+def test_blocks_have_the_colour_of_their_miner_and_own_blocks_are_marked(page, node):
+    load(page, node.url)
+    hashes = node.mine(1) + node.rpc("generatetoaddress", 2, PAYEE)
+    colour = "element => element.style.getPropertyValue('--color')"
+    colours = []
+    for block, is_own in zip(hashes, [True, False, False]):
+        drawn, listed = page.locator(f'.tree-block[data-hash="{block}"]'), page.locator(f"#block-{block} [data-miner]")
+        colours.append(drawn.evaluate(colour))
+        assert listed.evaluate(colour) == colours[-1]
+        assert ["own" in it.inner_text() for it in (drawn, listed)] == [is_own] * 2
+    assert colours[0] != colours[1] == colours[2] != ""
 
 
 def test_tree_follows_the_tip_from_the_start(page, node):

@@ -218,16 +218,17 @@ fn init_rejects_an_existing_network_and_invalid_names() {
 /// A custom network becomes the default, so it would hide an existing `dev` chain and its coins
 /// from commands without `--chain`.
 #[test]
-fn init_does_not_hide_an_existing_chain() {
+fn init_hides_no_running_node_and_says_how_to_return_to_a_chain() {
     let datadir = DataDir::new();
     let a = datadir.new_address();
     let node = datadir.up(&["--no-mine"]);
     let init = ["init-blockchain", "--address", &a];
     datadir.run(&init).fails(1, &["'dev'", "--datadir"]);
     drop(node);
-    datadir.run(&init).fails(1, &["'dev'", "--datadir"]);
-    assert_eq!(datadir.json(&["chain", "show"])["name"], "dev");
-    assert!(!datadir.file("network.toml").exists());
+    assert!(datadir.run(&init).stderr.contains("chain use dev`"));
+    assert_eq!(datadir.balance(&a), "50");
+    datadir.run(&["chain", "use", "dev"]).ok();
+    assert_eq!(datadir.json(&["status"])["network"], "dev");
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod doctor;
 #[cfg(target_os = "linux")]
 mod ephemeral;
 mod join;
+mod life_cycle;
 mod network;
 mod ordinary_input;
 #[cfg(target_os = "linux")]

@@ -168,6 +168,7 @@ fn cut_forks_attached_nodes_and_heal_reorganises_them() {
         lab.run(action)
             .fails(1, &["is unavailable", "did not start"]);
     }
+    assert_eq!(lab.run("exec 2 -- rpc getblockcount").ok(), "1");
     assert_eq!(lab.token, TOKEN);
     assert_eq!(
         lab.request("healthy", &[("Host", "localhost:9")], None).0,

@@ -263,3 +263,27 @@ fn status_names_a_lan_node_behind_a_firewall() {
         status.contains("mDNS has found a node at 10.77.0.") && status.contains("firewall")
     });
 }
+
+#[test]
+fn host_of_a_compose_network_joins_it_only_on_request() {
+    let Some(lan) = Lan::new(3) else {
+        return;
+    };
+    for change in ["eth0 down", "eth0 name br-0123456789ab up"] {
+        ip(&format!("-n {} link set {change}", lan.host(0))).unwrap();
+    }
+    let [mut host, mut first, mut second] = [0, 1, 2].map(|at| lan.node(at, "dev", &["--no-mine"]));
+    first.up(&[]);
+    host.up(&[]);
+    second.up(&[]);
+    let has_searched =
+        |node: &Node| node.call("getblockchaininfo", &[])["sync"]["connecting"] == false;
+    eventually(60, "the containers meet", || {
+        second.call("getconnectioncount", &[]) != 0 && has_searched(&second) && has_searched(&host)
+    });
+    assert_eq!(host.call("getconnectioncount", &[]), 0);
+    host.ok(&["peers", "add", "10.77.0.2:7667"]);
+    eventually(60, "the host joins", || {
+        host.call("getconnectioncount", &[]) != 0
+    });
+}

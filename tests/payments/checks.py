@@ -132,7 +132,9 @@ def history_errors(chain: Chain, node: Node, senders: dict[str, Node]) -> Iterat
                 raise Failure(f"the history of {node} denies a confirmed transaction: {entry}")
         elif entry["state"] == "confirmed":
             raise Failure(f"the history of {node} confirms a missing transaction: {entry}")
-        elif entry["direction"] != "received" and not (entry["reason"] and is_explained(chain, node, entry["txid"], entry["state"])):
+        elif entry["direction"] != "received" and not (
+            entry["reason"] and is_explained(chain, node, entry["txid"], entry["state"])
+        ):
             yield f"the history of {node} does not explain a loss: {entry}"
 
 

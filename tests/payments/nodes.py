@@ -167,7 +167,9 @@ class Node:
     def rpc(self, method: str, *params: object) -> Any:
         request = json.dumps({"id": 0, "method": method, "params": params})
         with self.connect("rpc") as connection:
-            connection.request("POST", "/wallet/", request, {"Authorization": f"Basic {self.cookie}"})
+            connection.request(
+                "POST", "/wallet/", request, {"Authorization": f"Basic {self.cookie}"}
+            )
             response = parse(connection.getresponse().read())
         if response.get("error"):
             raise Failure(f"{method} failed on {self}: {response['error']}")

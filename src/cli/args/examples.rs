@@ -42,6 +42,7 @@ pub(super) const STOP: &str = "Examples:
 
 pub(super) const NETWORK: &str = "Examples:
   quarry network --open
+  quarry network up -d
   quarry network --nodes 8 --topology ring --latency 100ms --block-time 2s
   quarry network cut 1,2 3
   quarry network heal

@@ -22,6 +22,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Node",
         &[
+            "down",
+            "logs",
             "peers",
             "rpc",
             "rpc-auth",
@@ -42,6 +44,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "export-blocks",
             "verify-chain",
             "reindex",
+            "reset",
         ],
     ),
     ("Development", &["faucet", "reorg", "snapshot"]),

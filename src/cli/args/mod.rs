@@ -12,6 +12,7 @@ pub(crate) mod network;
 pub(crate) mod network_run;
 mod normalise;
 mod send;
+mod short_help;
 mod strategy;
 mod suggestions;
 
@@ -72,6 +73,10 @@ impl Args {
         let command = help::grouped(help::with_fixed_usage(command));
         let mut command = suggestions::add_hidden_heal(command);
         let arguments = normalise::core_spellings(arguments.into_iter().collect());
+        let arguments = normalise::without_network_up(arguments, &command);
+        if arguments.len() == 1 || arguments.iter().any(|word| word == "-h") {
+            command = short_help::apply(command);
+        }
         let mut matches = command.try_get_matches_from_mut(&arguments);
         if let Some(again) = matches
             .as_ref()
@@ -175,6 +180,26 @@ pub(crate) enum Command {
     /// Stop the running node, and wait until it has exited
     #[command(after_help = examples::STOP)]
     Stop,
+    /// Like stop, but also succeed if no node is running
+    #[command(after_help = "Example:\n  quarry down")]
+    Down,
+    /// Print the log of a node that was started with --detach
+    #[command(after_help = "Example:\n  quarry logs --follow --tail 20")]
+    Logs {
+        /// Keep printing new lines until the node stops
+        #[arg(short, long)]
+        follow: bool,
+        /// Start with the last N lines [default: all]
+        #[arg(short = 'n', long, value_name = "N")]
+        tail: Option<usize>,
+    },
+    /// Delete the chain of the selected network, and keep the keys
+    #[command(after_help = "Examples:\n  quarry reset\n  quarry reset --chain regtest --yes")]
+    Reset {
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
     /// Run a network of nodes on this machine; partition or reconnect it
     // Without the aliases, these prefixes would also match `network-key`.
     #[command(aliases = ["n", "ne", "net", "netw", "netwo", "networ"], after_help = examples::NETWORK)]
@@ -226,13 +251,15 @@ pub(crate) enum Command {
     #[command(after_help = examples::BENCH_MINER)]
     BenchMiner(BenchMinerArgs),
     /// Check the data directory for problems and suggest fixes
-    #[command(after_help = examples::DOCTOR)]
+    // Without the aliases, these would also be prefixes of `down`.
+    #[command(aliases = ["d", "do"], after_help = examples::DOCTOR)]
     Doctor,
     /// Show the chain spec, or change the default network
     #[command(subcommand, after_help = examples::CHAIN)]
     Chain(ChainCommand),
     /// Restore a wallet from its recovery phrase (prompted for, or read from standard input)
-    #[command(after_help = examples::RESTORE_WALLET)]
+    // Without the alias, `res` would also be a prefix of `reset`.
+    #[command(alias = "res", after_help = examples::RESTORE_WALLET)]
     RestoreWallet(RestoreArgs),
     /// List payments, show the recovery phrase, change the passphrase, or merge small outputs
     #[command(subcommand, after_help = examples::WALLET)]
@@ -262,9 +289,8 @@ pub(crate) enum Command {
 /// The settings of a node, as flags of `up` and `network node`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct UpArgs {
-    /// Run in the background, and return once the node is ready; the log goes to node.log in the
-    /// network's directory
-    #[arg(long)]
+    /// Run in the background, and return once the node is ready; `quarry logs` prints its log
+    #[arg(short, long)]
     pub(crate) detach: bool,
     /// Start with an empty chain and no wallets, and delete everything when the node stops; until
     /// then, commands for this network use that temporary data

@@ -84,7 +84,7 @@ pub(crate) struct LabArgs {
     #[command(flatten)]
     pub(crate) strategies: StrategyArgs,
     /// Run in the background, and return once all nodes are up and linked
-    #[arg(long)]
+    #[arg(short, long)]
     pub(crate) detach: bool,
     /// Open the dashboard in a browser
     #[arg(long)]
@@ -227,9 +227,11 @@ pub(crate) enum NetworkCommand {
         /// The node's number or name
         node: NodeRef,
     },
-    /// Run any quarry command on one node
+    /// Run any quarry command on one node; on an attached node, only `rpc`
     #[command(after_help = "Example:\n  quarry network exec 2 -- rpc getblockcount")]
     Exec {
+        #[command(flatten)]
+        credentials: Credentials,
         /// The node's number or name
         node: NodeRef,
         /// The command and its arguments

@@ -63,6 +63,30 @@ pub(super) fn core_spellings(mut arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
+/// Reads `network up` as `network`, whose flags may then follow.
+pub(super) fn without_network_up(mut arguments: Vec<OsString>, command: &Command) -> Vec<OsString> {
+    let follows_network = |at: usize| {
+        // Parsing takes a moment, and every start of a node has this word.
+        let before = &arguments[..at];
+        before
+            .iter()
+            .any(|word| word.to_str().is_some_and(|it| "network".starts_with(it)))
+            && command
+                .clone()
+                .try_get_matches_from(before)
+                .is_ok_and(|found| {
+                    found
+                        .subcommand_matches("network")
+                        .is_some_and(|it| it.subcommand().is_none())
+                })
+    };
+    if let Some(at) = (2..arguments.len()).find(|at| arguments[*at] == "up" && follows_network(*at))
+    {
+        arguments.remove(at);
+    }
+    arguments
+}
+
 /// Spells out an ambiguous command `h` as `help`, to which clap cannot add an alias.
 pub(super) fn with_help(error: &Error, arguments: &[OsString]) -> Option<Vec<OsString>> {
     let typed = error.get(ContextKind::InvalidSubcommand)?.to_string();

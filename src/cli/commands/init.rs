@@ -8,6 +8,7 @@ use quarry_core::os::files::{create_private_dir, create_private_dir_all};
 use quarry_core::primitives::{MAX_MONEY, unix_now};
 use quarry_core::util::input;
 use quarry_node::node::{DataDir, NodeSettings, OfflineChain};
+use quarry_node::rpc::Client;
 use serde_json::json;
 
 use crate::cli::args::{GlobalArgs, InitArgs};
@@ -55,6 +56,12 @@ pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
         let _ = fs::remove_file(&file);
         let _ = fs::remove_dir_all(network.path());
         return Err(error);
+    }
+    if datadir.network(&ChainSpec::dev()).has_chain() {
+        out.note(format_args!(
+            "note: the chain and the coins of 'dev' are kept; to return to them, run `{}`",
+            context::quarry_command(&datadir, "", "chain use dev")
+        ));
     }
     let genesis = spec.genesis_block().hash();
     out.show(
@@ -136,14 +143,12 @@ fn check_vacant(datadir: &DataDir, name: &str) -> CliResult {
             )));
         }
     }
-    // Commands without --chain use `dev` so far. A custom network would hide its chain.
-    let seen = ChainSpec::dev();
-    let network = datadir.network(&seen);
-    if network.has_chain() || network.node_file().exists() {
+    // Commands without --chain use `dev` so far, and would lose its node.
+    if Client::find(datadir.network(&ChainSpec::dev()).path()).is_ok() {
         return Err(CliError::Failure(format!(
-            "{} already has a '{}' chain, which a new default network would hide: use another --datadir",
+            "a node of network 'dev' is running in {}: stop it with `{}`, or use another --datadir",
             datadir.path().display(),
-            seen.name
+            context::quarry_command(datadir, "", "stop")
         )));
     }
     Ok(())

@@ -3,10 +3,12 @@
 //! A running node mines the blocks, or else this process does. They include the mempool's
 //! transactions and the wallets' pending payments.
 
+use std::env;
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::BlockHash;
 use quarry_node::node::OfflineWallets;
+use quarry_node::rpc::results::GetMiningStatus;
 use serde_json::json;
 
 use crate::cli::args::MineArgs;
@@ -47,6 +49,13 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
         }
     };
     let address = context.address_of(payout).to_string();
+    if known.is_none()
+        && let Some(other) = mining_address(context, &backend).filter(|it| *it != address)
+    {
+        context.out.note(format_args!(
+            "note: `mine` pays the wallet, not the mining address; to pay that, add --address {other}"
+        ));
+    }
     let mut hashes = Vec::new();
     let ended = match backend {
         Backend::Online(client) => {
@@ -73,6 +82,22 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
             .json(&json!({ "address": address, "blocks": hashes }))?;
     }
     ended.map_err(|error| error.map_message(|why| explain(context, args, hashes.len(), &why)))
+}
+
+/// Returns the address that the running node's miner pays, or else the configured one.
+fn mining_address(context: &Context, backend: &Backend) -> Option<String> {
+    let miner = match backend {
+        Backend::Online(client) => client
+            .get::<GetMiningStatus>("getminingstatus", json!([]))
+            .ok(),
+        Backend::Offline(_) => None,
+    };
+    // Only `up` parses this variable.
+    let variable = env::var("QUARRY_MINING_ADDRESS")
+        .ok()
+        .filter(|it| !it.is_empty());
+    let configured = variable.or_else(|| context.settings.mining_address.clone());
+    miner.and_then(|it| it.address).or(configured)
 }
 
 /// Formats the error for a run that stopped early: the blocks mined, the reason, and the command

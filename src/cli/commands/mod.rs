@@ -11,6 +11,7 @@ mod download;
 mod health;
 mod history;
 mod init;
+mod logs;
 mod mine;
 mod network;
 mod network_key;
@@ -18,6 +19,7 @@ mod peers;
 mod print;
 mod regtest;
 mod reindex;
+mod reset;
 mod rpc;
 mod rpc_auth;
 mod send;
@@ -114,6 +116,7 @@ const fn always_writes(command: &Command) -> bool {
             | Command::Wallet(WalletCommand::Passphrase { .. })
             | Command::NetworkKey(NetworkKeyCommand::New { out: None })
             | Command::Chain(ChainCommand::Use { .. })
+            | Command::Reset { .. }
             | Command::Reindex(_)
     )
 }
@@ -134,7 +137,9 @@ fn detached_process(command: &Command) -> Option<&'static str> {
 /// Runs a command that would use the network's ephemeral node, and reports it if that node has died.
 fn unless_ephemeral_died(context: &Context, command: &Command) -> CliResult {
     match command {
-        Command::Stop => return in_context(context, command),
+        Command::Stop | Command::Down | Command::Logs { .. } => {
+            return in_context(context, command);
+        }
         Command::Rpc(args) if args.connect.is_some() => return in_context(context, command),
         // A new node may be about to replace the dead one.
         Command::Rpc(args) if args.wait.is_some() => {}
@@ -164,6 +169,9 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
         Command::NetworkKey(command) => network_key::run(context, command),
         Command::RpcAuth(args) => rpc_auth::run(context, args),
         Command::Stop => stop::run(context),
+        Command::Down => stop::down(context),
+        Command::Logs { follow, tail } => logs::run(context, *follow, *tail),
+        Command::Reset { yes } => reset::run(context, *yes),
         Command::Status => status::run(context),
         Command::Peers(args) => peers::run(context, args.command.as_ref()),
         Command::ImportBlocks(args) => blocks::import(context, args),

@@ -3,16 +3,17 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quarry_core::primitives::{BlockHash, BlockHeader, Decode, unix_now};
+use quarry_core::primitives::{Amount, BlockHash, BlockHeader, Decode, unix_now};
 use quarry_core::util::format;
 use quarry_node::miner::AutoMining;
 use quarry_node::network::SyncProgress;
 use quarry_node::node::{Endpoints, OfflineChain};
 use quarry_node::rpc::results::{
-    GetBlockchainInfo, GetMempoolInfo, GetMiningInfo, GetMiningStatus, GetNetworkInfo, GetNodeInfo,
+    GetAddressBalance, GetBlockchainInfo, GetMempoolInfo, GetMiningInfo, GetMiningStatus,
+    GetNetworkInfo, GetNodeInfo,
 };
 use quarry_node::rpc::{Client, code};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::default_network;
@@ -20,6 +21,10 @@ use crate::cli::backend::{Backend, IfMissing};
 use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
 use crate::cli::published;
+use crate::cli::term::output::coins;
+
+/// The balance of an address can take long, as while its wallet is loaded for the first time.
+const BALANCE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The chain tip and, if a node is running, its status.
 struct Status {
@@ -39,6 +44,9 @@ struct NodeStatus {
     peers: usize,
     why_no_peers: Option<String>,
     invitation: Option<String>,
+    /// Whether the node was started with a list of allowed peers, as those of a lab are.
+    #[serde(skip)]
+    is_restricted: bool,
     warnings: Vec<String>,
     mempool: usize,
     headers: u32,
@@ -48,9 +56,16 @@ struct NodeStatus {
     /// The `miner` object of `mining`.
     #[serde(skip)]
     miner: GetMiningStatus,
+    mining_address: Option<String>,
+    #[serde(serialize_with = "in_coins")]
+    mining_balance: Option<Amount>,
     mocktime: Option<u64>,
     automine: Option<bool>,
     blocktime: Option<f64>,
+}
+
+fn in_coins<S: Serializer>(amount: &Option<Amount>, serializer: S) -> Result<S::Ok, S::Error> {
+    amount.map(coins).serialize(serializer)
 }
 
 /// Prints the node status, or the stored chain tip if no node is running.
@@ -103,6 +118,11 @@ fn online_status(client: &Client) -> CliResult<Status> {
         Err(error) if error.code() == Some(code::METHOD_NOT_FOUND) => None,
         other => other.or_fail()?,
     };
+    let funds: Option<GetAddressBalance> = miner.address.as_ref().and_then(|address| {
+        client
+            .get_within("getaddressbalance", json!([address]), BALANCE_TIMEOUT)
+            .ok()
+    });
     let node = client.node();
     Ok(Status {
         node: Some(NodeStatus {
@@ -118,6 +138,11 @@ fn online_status(client: &Client) -> CliResult<Status> {
             headers: chain.headers,
             sync: chain.sync,
             mining,
+            mining_address: miner.address.clone(),
+            mining_balance: funds.map(|it| it.balance.0),
+            is_restricted: info
+                .as_ref()
+                .is_some_and(|it| it.configured.allowedpeers.is_some()),
             miner,
             mocktime: info.as_ref().and_then(|info| info.mocktime),
             automine: info.as_ref().and_then(|info| info.automine),
@@ -153,9 +178,24 @@ fn format_text(context: &Context, status: &Status) -> String {
                 |at| published::url(&format!("http://{}/", Endpoints::local(at))),
             );
             rows.push(("Explorer", explorer));
-            rows.extend(node.invitation.clone().map(|text| ("Invitation", text)));
+            let limit = if node.is_restricted {
+                " (only for the node's allowed peers)"
+            } else {
+                ""
+            };
+            rows.extend(
+                node.invitation
+                    .clone()
+                    .map(|text| ("Invitation", text + limit)),
+            );
             rows.push(("Peers", peers(node)));
             rows.push(("Mining", mining(node)));
+            if let Some(address) = &node.mining_address {
+                let balance = node
+                    .mining_balance
+                    .map_or("not available yet".to_owned(), |it| it.to_string());
+                rows.push(("Rewards to", format!("{address} (balance {balance})")));
+            }
             if let Some(time @ 1..) = node.mocktime {
                 rows.push(("Mock time", time.to_string()));
             }

@@ -1,13 +1,13 @@
-//! The `stop` command: shuts the running node down.
+//! The `stop` and `down` commands, which shut the running node down.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::os::process::is_running;
-use quarry_node::rpc::NodeFile;
+use quarry_node::rpc::{Client, NodeFile};
 use serde_json::json;
 
-use crate::cli::backend::{call, running_node};
+use crate::cli::backend::{call, other_node_hint, running_node};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 
@@ -30,6 +30,19 @@ pub(super) fn run(context: &Context) -> CliResult {
     context
         .out
         .show(|| json!({ "stopped": pid }), || "Stopped.".to_owned())
+}
+
+/// Like [`run`], but succeeds if no node is running, as `docker compose down` does.
+pub(super) fn down(context: &Context) -> CliResult {
+    let is_down = || Client::find(context.network().path()).is_err_and(|it| it.is_offline());
+    if context.is_ephemeral() || context.network().lock_holder_pid().is_some() || !is_down() {
+        return run(context);
+    }
+    if let Some(hint) = other_node_hint(context) {
+        context.out.note(format_args!("note: {hint}"));
+    }
+    let text = format!("No node of network '{}' is running.", context.spec.name);
+    context.out.show(|| json!({ "stopped": null }), || text)
 }
 
 /// Returns the process ID of the node that it has stopped.

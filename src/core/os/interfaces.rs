@@ -35,9 +35,26 @@ pub fn is_on_link(ip: IpAddr) -> bool {
     if matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local()) {
         return true;
     }
+    is_in_subnet(ip, |_| true)
+}
+
+/// Whether `ip` is in a Docker network that this machine hosts, other than the default one. Compose
+/// creates such a network for each project.
+pub fn is_in_docker_network(ip: IpAddr) -> bool {
+    !ip.is_loopback() && is_in_subnet(ip, is_docker_bridge)
+}
+
+/// Docker names the bridge after the network's ID. A router's `br-lan` is a real LAN.
+fn is_docker_bridge(name: &str) -> bool {
+    let id = name.strip_prefix("br-");
+    id.is_some_and(|id| id.len() == 12 && id.bytes().all(|it| it.is_ascii_hexdigit()))
+}
+
+fn is_in_subnet(ip: IpAddr, is_selected: fn(&str) -> bool) -> bool {
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
     interfaces
         .iter()
+        .filter(|interface| is_selected(&interface.name))
         .any(|interface| match (&interface.addr, ip) {
             (IfAddr::V4(own), IpAddr::V4(ip)) => own.ip & own.netmask == ip & own.netmask,
             (IfAddr::V6(own), IpAddr::V6(ip)) => own.ip & own.netmask == ip & own.netmask,
@@ -62,4 +79,17 @@ pub fn own_addresses() -> Vec<IpAddr> {
 /// Whether the best of [`own_addresses`] is an IPv6 address, as on a LAN without IPv4.
 pub fn is_ipv6_preferred() -> bool {
     own_addresses().first().is_some_and(IpAddr::is_ipv6)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_bridges_of_created_networks_count_as_dockers() {
+        assert!(is_docker_bridge("br-0a1b2c3d4e5f"));
+        for name in ["br-lan", "br0", "br-abc", "docker0", "eth0"] {
+            assert!(!is_docker_bridge(name), "{name}");
+        }
+    }
 }

@@ -32,6 +32,7 @@ mod health;
 mod index;
 mod mempool_log;
 mod metrics;
+mod miners;
 mod pages;
 mod regtest;
 mod server;

@@ -14,6 +14,7 @@ use super::counters::Counters;
 use super::error::RequestError;
 use super::index::Index;
 use super::mempool_log::MempoolLog;
+use super::miners::MinerCache;
 use crate::chain::{ChainHandle, ChainReader, SettableClock};
 use crate::http::{HostPolicy, PermitPool};
 use crate::mempool::MempoolHandle;
@@ -67,6 +68,7 @@ pub struct Site {
     pub(super) config: Config,
     pub(super) index: Arc<Index>,
     pub(super) mempool_log: MempoolLog,
+    pub(super) miners: MinerCache,
     pub(super) counters: Arc<Counters>,
     pub(super) subscribers: Arc<Semaphore>,
     pub(super) cancel: CancellationToken,

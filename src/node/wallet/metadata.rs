@@ -1,6 +1,6 @@
 //! Wallet metadata: address labels, transaction records and locked coins.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use itertools::Itertools;
 use quarry_core::primitives::{ChainId, OutPoint, PubkeyHash, Txid};
@@ -216,6 +216,31 @@ impl Wallet {
                 .extend(locked.filter(|locked| locked.chain == *chain));
             Ok(())
         })
+    }
+
+    /// Abandons every payment on a chain, until it confirms again. No node may have the wallet loaded
+    /// on that chain.
+    pub(crate) fn abandon_all(&mut self, chain: ChainId) -> Result<(), WalletError> {
+        let mut latest = BTreeMap::new();
+        for line in self
+            .history(chain, 0)?
+            .filter_ok(|(_, it)| !it.tx.is_coinbase())
+        {
+            let (_, record) = line?;
+            latest.insert(record.tx.txid(), record);
+        }
+        let records = latest.into_values().filter(|it| !it.abandoned);
+        let records = records
+            .map(|it| TxRecord {
+                abandoned: true,
+                ..it
+            })
+            .collect_vec();
+        if !records.is_empty() {
+            self.append_history(chain, &records)?;
+        }
+        let sent = self.outgoing(&chain).filter(|it| !it.abandoned);
+        self.abandon(&chain, &sent.map(|it| it.txid).collect_vec())
     }
 
     /// Returns a chain's locked coins, which automatic coin selection skips.

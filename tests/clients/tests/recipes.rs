@@ -65,7 +65,7 @@ fn run(command: &mut Command) -> (bool, String) {
 
 /// Runs the page's example and `scripts/test_fixture.py` on each of two workers, at the same time.
 fn pytest(conftest: &str) -> (bool, String) {
-    let [_, example, _] = code_blocks("python");
+    let [_, example, _, _, _] = code_blocks("python");
     let directory = directory_with(&[
         ("conftest.py", conftest),
         ("test_example.py", example),
@@ -87,7 +87,7 @@ fn insert_before(code: &str, anchor: &str, addition: &str) -> String {
 
 #[test]
 fn pytest_recipe_isolates_tests_with_the_faucet_and_with_funded_accounts() {
-    let [printed, _, _] = code_blocks("python");
+    let [printed, _, _, _, _] = code_blocks("python");
     let (passed, output) = pytest(printed);
     assert!(passed && output.contains(" 14 passed"), "{output}");
 
@@ -106,8 +106,8 @@ fn pytest_recipe_isolates_tests_with_the_faucet_and_with_funded_accounts() {
 
 #[test]
 fn partition_recipe_reverses_a_payment() {
-    let [_, _, recipe] = code_blocks("python");
-    let directory = directory_with(&[("test_partition.py", recipe)]);
+    let [_, _, fixture, recipe, _] = code_blocks("python");
+    let directory = directory_with(&[("conftest.py", fixture), ("test_partition.py", recipe)]);
     let (passed, output) = run(command_in(directory.path())
         .arg(python())
         .args("-m pytest --basetemp temporary".split(' ')));

@@ -2,6 +2,7 @@
 
 use std::env;
 use std::ffi::OsString;
+use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::thread::sleep;
@@ -24,6 +25,7 @@ use super::save::write_own_file;
 use super::{explain, table};
 use crate::cli::args::NetworkCommand;
 use crate::cli::args::network::SpeedChange;
+use crate::cli::args::network_run::Credentials;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::published;
@@ -42,8 +44,13 @@ pub(super) fn connect(context: &Context) -> Result<Client, LabError> {
 pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     let explain = |error| explain(context, error);
     let mut client = connect(context);
-    if let NetworkCommand::Exec { node, words } = command {
-        return exec(context, client, node, words);
+    if let NetworkCommand::Exec {
+        credentials,
+        node,
+        words,
+    } = command
+    {
+        return exec(context, client, credentials, node, words);
     }
     let action = action(command);
     if let Some(Action::Wait(wait)) = &action {
@@ -216,14 +223,16 @@ fn wait_for_exit(context: &Context) -> CliResult {
     Ok(())
 }
 
-/// Replaces this process with a `quarry` command on a node's data directory. If the network is not
-/// running, the node must be given by its number.
+/// Replaces this process with a `quarry` command on a node's data directory, or with an RPC call to an
+/// attached node. If the network is not running, the node must be given by its number.
 fn exec(
     context: &Context,
     client: Result<Client, LabError>,
+    credentials: &Credentials,
     node: &NodeRef,
     words: &[OsString],
 ) -> CliResult {
+    let mut words = words.to_vec();
     let stored = node
         .0
         .parse::<usize>()
@@ -241,10 +250,16 @@ fn exec(
             }
             let mut nodes = status.nodes;
             let number = resolve(node, nodes.iter().map(|node| node.name.as_str()))?;
-            nodes
-                .swap_remove(number - 1)
-                .datadir
-                .ok_or(LabError::Unavailable("exec"))
+            let node = nodes.swap_remove(number - 1);
+            match (node.datadir, node.rpc) {
+                (Some(datadir), _) => Ok(datadir),
+                _ if words[0] != "rpc" => Err(LabError::Unavailable("exec")),
+                (None, None) => Err(LabError::invalid(format!("node {number} is down"))),
+                (None, Some(rpc)) => {
+                    words.splice(1..1, remote_flags(rpc, credentials));
+                    Ok(context.selected.path().to_owned())
+                }
+            }
         }),
     };
     let mut command = Command::new(env::current_exe().or_fail_to("find the quarry executable")?);
@@ -263,4 +278,17 @@ fn exec(
         command.arg("--json");
     }
     Err(command.args(words).exec()).or_fail_to("run quarry")
+}
+
+/// Returns the flags with which `quarry rpc` calls an attached node.
+fn remote_flags(rpc: SocketAddr, credentials: &Credentials) -> Vec<OsString> {
+    let user = credentials.user.iter().map(|it| format!("--user={it}"));
+    let file = credentials
+        .password_file
+        .iter()
+        .map(|it| format!("--password-file={}", it.display()));
+    user.chain(file)
+        .chain([format!("--connect={rpc}")])
+        .map(OsString::from)
+        .collect()
 }

@@ -162,7 +162,12 @@ pub(super) fn summary(status: &Status) -> String {
         1 => "one tip".to_owned(),
         count => format!("{count} tips"),
     };
+    let down = status.nodes.iter().filter(|node| !node.up);
+    let down: f64 = down.map(|node| node.hash_share).sum();
     let mining = match status.block_time {
+        Some(_) if status.mining && down > 0.001 => {
+            format!("{} of the hash rate is down", percent(down))
+        }
         Some(seconds) if status.mining => format!("a block every {seconds} s"),
         Some(_) => "mining is paused".to_owned(),
         None => "blocks on request".to_owned(),
@@ -239,7 +244,7 @@ mod tests {
             "nodes": [node(1, "a", true), node(2, "b", false), node(3, "a", true)],
         }))
         .unwrap();
-        assert_eq!(summary(&status), "one tip, a block every 2 s");
+        assert_eq!(summary(&status), "one tip, 25.0% of the hash rate is down");
         let rows = nodes(&status.nodes);
         assert!(
             rows.contains("failed: disk") && !rows.contains('\u{1b}'),

@@ -22,6 +22,7 @@ use super::view::View;
 use super::{control, explain};
 use crate::cli::args::network::LabArgs;
 use crate::cli::context::Context;
+use crate::cli::deletion;
 use crate::cli::detach::{self, Caller, WaitingCaller};
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::{run_until_stopped, start_output};
@@ -52,6 +53,7 @@ pub(super) fn run(
         let note = |text: &str| context.out.note(format_args!("note: {text}"));
         let session = Session::open(context.lab(), config, stop.clone(), note).await;
         let session = session.map_err(|error| explain(context, error))?;
+        deletion::exit_without(context.lab().path().to_owned(), stop.clone());
         // The lab is locked by now, so no other one is writing to the log.
         let caller = caller.map(|caller| caller.leave(&create_log(context)?));
         let (pressed, actions) = mpsc::channel(MAX_WAITING_KEYS);

@@ -210,7 +210,12 @@ impl<'a> View<'a> {
     }
 
     fn print_banner(&self, status: &Status, endpoint: &Endpoint) -> CliResult {
-        let dashboard = format!("Dashboard: {}", published::url(&endpoint.printed_url()));
+        // Anyone who can read the log of a Compose container can also read its token.
+        let url = match published::port() {
+            Some(1..) => endpoint.control_url(),
+            _ => endpoint.printed_url(),
+        };
+        let dashboard = format!("Dashboard: {}", published::url(&url));
         let share = table::share_lines(endpoint, status);
         let Some(screen) = self.screen else {
             for line in [dashboard].into_iter().chain(share) {

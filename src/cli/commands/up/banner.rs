@@ -43,6 +43,9 @@ pub(super) struct Summary {
     /// Example commands that address this node.
     #[serde(skip)]
     commands: Vec<String>,
+    /// Whether the node has a list of allowed peers.
+    #[serde(skip)]
+    is_restricted: bool,
     /// The address in the invitation.
     #[serde(skip)]
     address: String,
@@ -103,6 +106,7 @@ impl Summary {
             auto_mining: config.auto_mining.describe(),
             commands: commands.map(|words| context.command(words)).into(),
             invitation: None,
+            is_restricted: context.settings.allow_peer.is_some(),
             address: String::new(),
             has_upnp_failed: false,
             network_key: config
@@ -213,7 +217,7 @@ impl Summary {
     }
 
     fn invitation_lines(&self) -> Vec<String> {
-        let Some(invitation) = &self.invitation else {
+        let Some(invitation) = self.invitation.as_ref().filter(|_| !self.is_restricted) else {
             return Vec::new();
         };
         let key = self

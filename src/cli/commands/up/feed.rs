@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use crossterm::style::Stylize;
 use itertools::Itertools;
 use quarry_core::primitives::Amount;
-use quarry_core::util::format::count;
+use quarry_core::util::format::{count, tail};
 use quarry_node::node::{Activity, ActivityWatch, Reorg};
 use quarry_node::rpc::results::{Direction, PaymentState};
 use tokio::time::sleep;
@@ -143,7 +143,7 @@ fn sentence(last: &Activity, group: &[&Activity]) -> String {
             format!("{text} Your reward is {}.", coins(&amounts))
         }
         Activity::Payment(event) if number == 1 => {
-            format!("{event} ({}…).", &event.txid.to_string()[..8])
+            format!("{event} (…{}).", tail(&event.txid.to_string()))
         }
         Activity::Payment(event) => format!(
             "{number} payments {} of {} in total are {}.",
@@ -235,9 +235,9 @@ mod tests {
         ];
         let expected = [
             "This node found block 7. Your reward is 50 coins.",
-            "A payment to you of 1 coin is pending (abababab…).",
+            "A payment to you of 1 coin is pending (…abababababab).",
             "Block 8 arrived.",
-            "A payment to you of 1 coin is confirmed (abababab…).",
+            "A payment to you of 1 coin is confirmed (…abababababab).",
         ];
         assert_eq!(lines(&activities), expected);
     }

@@ -35,7 +35,7 @@ use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::{run_until_stopped, run_with_workers, start_output};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
-use crate::cli::wallet_access;
+use crate::cli::{deletion, wallet_access};
 
 /// How long the banner waits for libp2p to report the node's listen addresses.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -49,6 +49,8 @@ struct Report {
     caller: Option<WaitingCaller>,
     /// Whether the startup summary has been printed.
     is_announced: bool,
+    /// Whether a lab runs the node.
+    is_supervised: bool,
 }
 
 /// Runs a node until it is stopped or fails.
@@ -150,7 +152,11 @@ pub(super) fn run_as_child(mut context: Context) -> CliResult {
     // The nodes of a lab share the cores, so a second worker would only add wakeups and memory.
     run_with_workers(1, |stop| async move {
         stop_with_input(stop.clone()).or_fail_to("watch standard input")?;
-        start_and_run(Arc::new(context), None, &mut Report::default(), stop).await
+        let mut report = Report {
+            is_supervised: true,
+            ..Report::default()
+        };
+        start_and_run(Arc::new(context), None, &mut report, stop).await
     })
 }
 
@@ -320,6 +326,9 @@ async fn run_node(
     report: &mut Report,
 ) -> CliResult<Option<Handover>> {
     let (view, stop) = (node.view(), node.stop_token());
+    if !report.is_supervised {
+        deletion::exit_without(context.network().database(), stop.clone());
+    }
     let endpoints = node.endpoints().clone();
     let screen = report.screen.clone();
     let payout = config.mine_to.or(config.stratum.and_then(|it| it.payout));

@@ -9,6 +9,8 @@ import { BlockTree } from "./shared/block-tree.js";
  * @property {number} height
  * @property {"active" | "stale" | "pending" | "invalid"} state
  * @property {string} title
+ * @property {string | null} miner The address that gets the reward.
+ * @property {boolean} own Whether that is this node's mining address.
  */
 
 const REFRESH_DELAY_MS = 500;
@@ -20,7 +22,9 @@ const LOST = "The node has stopped, is busy or cannot be reached. This page may 
 const BUSY = "The node cannot update this page at the moment. It may be out of date, and tries again by itself.";
 /** The URL of the home page. A lab's dashboard serves the explorer under a prefix. */
 const ROOT = new URL(".", import.meta.url);
-const ACTIVE_COLOR = "#3566d6";
+// These colours are among those of the dashboard's nodes.
+const OWN_COLOR = "#3b82f6";
+const COLORS = ["#f59e0b", "#10b981", "#ec4899", "#8b5cf6", "#06b6d4", "#ef4444", "#84cc16", "#a16207"];
 // "open" fires on connecting and on each reconnect, when events may have been missed.
 const EVENT_NAMES = ["open", "gap", "tip", "block_seen", "tx_added", "tx_removed", "peer_connected", "peer_disconnected"];
 
@@ -41,7 +45,38 @@ function warn(text) {
   if (notice.textContent !== text) notice.textContent = text;
 }
 
-function drawTree() {
+/** @type {Map<string, string>} */
+const minerColors = new Map();
+
+/**
+ * Returns a miner's colour, which follows from its address unless another miner has that colour.
+ * @param {string} address
+ * @param {boolean} isOwn
+ */
+function colorOf(address, isOwn) {
+  const known = isOwn ? OWN_COLOR : minerColors.get(address);
+  if (known) return known;
+  const first = [...address].reduce((sum, letter) => sum + letter.charCodeAt(0), 0) % COLORS.length;
+  const used = new Set(minerColors.values());
+  const color = [...COLORS.slice(first), ...COLORS].find((it) => !used.has(it)) ?? COLORS[first];
+  minerColors.set(address, color);
+  return color;
+}
+
+/**
+ * @param {Block} block
+ * @returns {import("./shared/block-tree.js").Look}
+ */
+function look({ state, title, miner, own }) {
+  if (!miner) return { state, title };
+  const by = own ? `this node (${miner})` : miner;
+  return { state, title: `${title}, mined by ${by}`, color: colorOf(miner, own), badge: own ? "own" : "" };
+}
+
+function drawBlocks() {
+  for (const cell of document.querySelectorAll("td")) {
+    if (cell.dataset.miner) cell.style.setProperty("--color", colorOf(cell.dataset.miner, "own" in cell.dataset));
+  }
   const container = document.getElementById("tree");
   if (!container) return;
   if (drawn?.container !== container) {
@@ -53,7 +88,7 @@ function drawTree() {
   drawn.tree.update({
     blocks: new Map(blocks.map((block) => [block.hash, block])),
     trunk: tip,
-    look: ({ state, title }) => (state === "active" ? { state, title, color: ACTIVE_COLOR } : { state, title }),
+    look,
     markers: [{ hash: tip, short: "tip", title: "This node's tip" }],
   });
 }
@@ -109,7 +144,7 @@ async function update() {
     patch(old, fresh);
   }
   document.title = page.title;
-  drawTree();
+  drawBlocks();
   // No event announces that the index is complete.
   isOutdated ||= document.getElementById("incomplete") !== null;
 }
@@ -167,6 +202,6 @@ function subscribe() {
   timer = setTimeout(check, CHECK_MS, events);
 }
 
-drawTree();
+drawBlocks();
 document.addEventListener("visibilitychange", subscribe);
 subscribe();

@@ -7,7 +7,9 @@ use maud::{Markup, html};
 use serde_json::{Value, json};
 
 use super::layout::BlockState;
-use crate::chain::{ChainReader, TipStatus};
+use crate::chain::TipStatus;
+use crate::explorer::miners::miner_of;
+use crate::explorer::site::Site;
 
 /// Number of heights shown, up to and including the active tip.
 const SPAN: u32 = 100;
@@ -17,7 +19,8 @@ const AHEAD: u32 = 6;
 /// many forks.
 const MAX_BRANCHES: usize = 48;
 
-pub(super) fn block_tree(reader: &ChainReader) -> Markup {
+pub(super) fn block_tree(site: &Site) -> Markup {
+    let reader = site.reader();
     let tip = reader.tip();
     let (lowest, highest) = (tip.height.saturating_sub(SPAN - 1), tip.height + AHEAD);
     let side_tips = reader.tips_from(lowest).into_iter();
@@ -33,11 +36,15 @@ pub(super) fn block_tree(reader: &ChainReader) -> Markup {
         });
         for info in branch.take_while(|info| info.height >= lowest && seen.insert(info.hash)) {
             let state = BlockState::of(&info);
+            // A block that cannot be read keeps its position in the tree.
+            let miner = miner_of(site, info.hash).unwrap_or_default();
             blocks.push(json!({
                 "hash": info.hash,
                 "parent": info.header.prev_block,
                 "height": info.height,
                 "state": state,
+                "miner": miner.as_ref().map(|it| &it.address),
+                "own": miner.as_ref().is_some_and(|it| it.is_own),
                 "title": format!("{} {} ({})", info.height, info.hash, state.label()),
             }));
         }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::Html;
 use maud::{Markup, html};
-use quarry_core::primitives::{Block, PubkeyHash};
 use serde::Deserialize;
 
 use super::layout::{self, address_link, short_block_link};
-use crate::chain::{ChainReader, HeaderInfo};
+use crate::chain::HeaderInfo;
 use crate::explorer::error::RequestError;
 use crate::explorer::format::age;
+use crate::explorer::miners::{Miner, miner_of};
 use crate::explorer::site::Site;
 
 /// Blocks per page.
@@ -73,8 +73,8 @@ pub fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, RequestErro
     let infos = (lowest..=highest)
         .rev()
         .filter_map(|height| reader.header_info(&reader.hash_at(height)?));
-    let blocks: Vec<(HeaderInfo, Option<PubkeyHash>)> = infos
-        .map(|info| Ok((info, miner(reader, &info)?)))
+    let blocks: Vec<(HeaderInfo, Option<Miner>)> = infos
+        .map(|info| Ok((info, miner_of(site, info.hash)?)))
         .collect::<Result<_, RequestError>>()?;
     Ok(html! {
         table {
@@ -87,24 +87,18 @@ pub fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, RequestErro
             }
             @for (block, miner) in &blocks {
                 tr id={ "block-" (block.hash) } {
-                    td { (block.height) }
+                    @let address = miner.as_ref().map(|it| &it.address);
+                    @let is_own = miner.as_ref().is_some_and(|it| it.is_own);
+                    td.short data-miner=[address] data-own[is_own] {
+                        (block.height)
+                        @if is_own { " " span.badge title="Pays this node's mining address" { "own" } }
+                    }
                     td { (short_block_link(&block.hash)) }
-                    td.wide { @if let Some(miner) = miner { (address_link(site, *miner)) } }
+                    td.wide { @if let Some(miner) = miner { (address_link(site, miner.hash)) } }
                     td.number { (block.tx_count.unwrap_or(0)) }
                     td.number { (age(block.header.time)) }
                 }
             }
         }
     })
-}
-
-/// Returns the recipient of the block's first coinbase output.
-fn miner(reader: &ChainReader, info: &HeaderInfo) -> Result<Option<PubkeyHash>, RequestError> {
-    let Some(bytes) = reader.raw_block(&info.hash)? else {
-        return Ok(None);
-    };
-    let coinbase =
-        Block::transaction_at(&bytes, 0).map_err(|error| RequestError::internal(&error))?;
-    let first = coinbase.and_then(|tx| tx.outputs.into_iter().next());
-    Ok(first.and_then(|output| output.script_pubkey.as_p2pkh()))
 }

@@ -44,7 +44,7 @@ pub(super) async fn home(
                 p.notice #not-ready { "Not ready: " (reason) }
             }
             (tiles(site, &tip))
-            (card("block-tree", "Block tree", block_tree(reader)))
+            (card("block-tree", "Block tree", block_tree(site)))
             div.columns #lists {
                 (card("blocks", "Latest blocks", latest))
                 div.stack { (mempool(site)) (dropped(site)?) (removed(site)?) }

@@ -13,7 +13,7 @@ use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{PeerId, StreamProtocol, Swarm, SwarmBuilder, identify, mdns, ping};
 use quarry_core::primitives::ChainId;
 
-use super::discovery::{DuplicateIdDetector, Kademlia, MdnsIpv6, Upnp};
+use super::discovery::{DuplicateIdDetector, Kademlia, MdnsIpv4, MdnsIpv6, Upnp};
 use super::gossip::{self, MeshSize, NoIpTracking, Topics};
 use super::limits::{
     DIAL_TIMEOUT, EVENT_BUFFER, IDLE_TIMEOUT, MDNS_QUERY, MDNS_TTL, PING, YAMUX_STREAMS,
@@ -38,7 +38,7 @@ pub(crate) struct Behaviour {
     /// Measures latency and detects dead connections.
     pub(crate) ping: ping::Behaviour,
     /// Discovers peers on the LAN.
-    pub(crate) mdns: Toggle<mdns::tokio::Behaviour>,
+    pub(crate) mdns: Toggle<MdnsIpv4>,
     /// The same over IPv6, if the node listens on it.
     pub(crate) mdns_ipv6: Toggle<MdnsIpv6>,
     /// Makes the router forward the listen port.
@@ -75,7 +75,7 @@ impl Behaviour {
             .mdns
             .as_ref()
             .into_iter()
-            .flat_map(mdns::Behaviour::discovered_nodes);
+            .flat_map(|mdns| mdns.0.discovered_nodes());
         by_ipv4.any(|listed| listed == peer)
             || self.mdns_ipv6.as_ref().is_some_and(|mdns| mdns.lists(peer))
     }
@@ -149,7 +149,7 @@ fn behaviour(
                 .with_cache_size(0),
         ),
         ping: ping::Behaviour::new(ping::Config::new().with_interval(PING).with_timeout(PING)),
-        mdns: Toggle::from(mdns),
+        mdns: Toggle::from(mdns.map(MdnsIpv4)),
         mdns_ipv6: Toggle::from((config.mdns && has_ipv6).then(|| MdnsIpv6::new(local))),
         upnp: Toggle::from(config.upnp.then(|| Upnp::new(config.listen.clone()))),
         duplicate_id: Toggle::from(

@@ -11,6 +11,7 @@
 mod address_book;
 mod duplicate_id;
 mod kademlia;
+mod mdns_ipv4;
 mod mdns_ipv6;
 mod multiaddr;
 mod multicast;
@@ -23,12 +24,13 @@ mod without_streams;
 pub(super) use address_book::{AddressBook, NetGroup, Scope, SharedAddress, advertisable};
 pub(super) use duplicate_id::DuplicateIdDetector;
 pub(super) use kademlia::{DiscoveredPeer, Kademlia, protocol_id as kademlia_protocol_id};
+pub(super) use mdns_ipv4::MdnsIpv4;
 pub(super) use mdns_ipv6::MdnsIpv6;
 pub(super) use multiaddr::{
     Route, ip_of, is_dialable, is_local, is_quic, peer_id_of, quic_address, reachable,
     socket_address, socket_text, strip_peer_id, with_listen_port,
 };
-pub(super) use multicast::{MulticastCheck, is_from_lan};
+pub(super) use multicast::{MulticastCheck, is_container, is_from_lan};
 pub(super) use observed::Confirmed;
 pub(super) use own_addresses::OwnAddresses;
 pub(super) use peers_file::PEERS_FILE;

@@ -7,7 +7,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 
 use libp2p::Multiaddr;
-use quarry_core::os::interfaces::is_on_link;
+use quarry_core::os::interfaces::{is_in_docker_network, is_on_link};
 use quarry_core::util::log;
 use socket2::{Domain, Socket, Type};
 
@@ -60,7 +60,14 @@ impl MulticastCheck {
 /// Whether an address from mDNS may be dialed. libp2p also accepts unicast packets from beyond the
 /// router, against RFC 6762, section 11, and reports their sender's IP. Our IPv6 responder does not.
 pub(crate) fn is_from_lan(address: &Multiaddr) -> bool {
-    is_dialable(address) && ip_of(address).is_some_and(|ip| ip.is_ipv6() || is_on_link(ip))
+    is_dialable(address)
+        && !is_container(address)
+        && ip_of(address).is_some_and(|ip| ip.is_ipv6() || is_on_link(ip))
+}
+
+/// Whether an address is in a Compose network that this machine hosts. The node dials it only on request.
+pub(crate) fn is_container(address: &Multiaddr) -> bool {
+    ip_of(address).is_some_and(is_in_docker_network)
 }
 
 /// Binds the mDNS port beside the other responders of this machine.

@@ -19,7 +19,8 @@ use super::discovery::Discovery;
 use super::task_result::TaskResult;
 use crate::network::AddedPeer;
 use crate::network::discovery::{
-    NetGroup, Route, ip_of, is_from_lan, is_quic, socket_address, socket_text, strip_peer_id,
+    NetGroup, Route, ip_of, is_container, is_from_lan, is_quic, socket_address, socket_text,
+    strip_peer_id,
 };
 use crate::network::handle::RemoveTarget;
 use crate::network::limits::MAX_MDNS_PEERS;
@@ -138,6 +139,13 @@ impl DialManager {
         if !is_allowed && !self.dialer.is_from(target, Source::Manual) {
             let gate = &ctx.swarm.behaviour().gate;
             addresses.retain(|address| !ip_of(address).is_some_and(|ip| gate.is_ip_blocked(ip)));
+        }
+        // Docker gives the addresses of a deleted network to the next one.
+        if [Source::Known, Source::Advertised, Source::Mdns]
+            .into_iter()
+            .any(|it| self.dialer.is_from(target, it))
+        {
+            addresses.retain(|address| !is_container(address));
         }
         addresses.retain(|address| ctx.config.quic || !is_quic(address));
         if addresses.is_empty() {
@@ -521,7 +529,7 @@ pub(super) fn check_mdns_flood(ctx: &mut Context) {
     let mdns = &mut ctx.swarm.behaviour_mut().mdns;
     let known = mdns
         .as_ref()
-        .map_or(0, |mdns| mdns.discovered_nodes().len());
+        .map_or(0, |mdns| mdns.0.discovered_nodes().len());
     if known > MAX_MDNS_PEERS {
         *mdns = Toggle::from(None);
         log::warn!(

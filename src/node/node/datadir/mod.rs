@@ -29,6 +29,7 @@ pub(super) mod offline;
 pub(super) mod offline_wallets;
 pub(super) mod open;
 pub(super) mod reindex;
+mod reset;
 mod restore;
 
 use std::fs;

@@ -159,8 +159,8 @@ impl Fate {
             Self::Contested => "another unconfirmed transaction spends the same coins",
             Self::Dropped => "it is neither in this node's chain nor in its mempool",
             Self::Abandoned => {
-                "it was abandoned, by `abandontransaction` or while it was lost; this wallet no \
-                 longer sends it, but another node that has it may still confirm it"
+                "it was abandoned, by `abandontransaction`, by `reset` or while it was lost; this \
+                 wallet no longer sends it, but another node that has it may still confirm it"
             }
             Self::Replaced(txid) => &format!("{txid} makes the same payment with another fee"),
             Self::Lost(Loss::Conflict(height)) => &format!(

@@ -152,7 +152,7 @@ fn replacement_is_the_same_payment_only_if_it_pays_the_recipient() {
     let node = Node::like_dev();
     let own = node.mine_to_wallet("", 1);
     let shop = node.open_shop();
-    let [own, to] = [&own, &shop].map(|it| it.as_str().unwrap());
+    let [own, to] = [own.as_str().unwrap(), &shop];
     let cases = [
         (json!([{ own: 3 }]), "lost"),
         (json!([{ to: 2.9 }]), "lost"),
@@ -193,7 +193,7 @@ fn transaction_with_foreign_inputs_shows_the_net_amount() {
     let (buyer, shop) = (node.mine_to_wallet("", 1), node.open_shop());
     node.call("generatetoaddress", json!([1, shop]));
     let inputs = ["", "shop"].map(|it| node.wallet_call(it, "listunspent", json!([]))[0].take());
-    let outputs = json!({ buyer.as_str().unwrap(): 48, shop.as_str().unwrap(): 52 });
+    let outputs = json!({ buyer.as_str().unwrap(): 48, shop.as_str(): 52 });
     let mut hex = node.call("createrawtransaction", json!([inputs, outputs]));
     for wallet in ["", "shop"] {
         hex = node.wallet_call(wallet, "signrawtransactionwithwallet", json!([hex]))["hex"].take();

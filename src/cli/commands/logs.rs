@@ -1,0 +1,111 @@
+//! The `logs` command: prints the log of a detached node.
+
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::thread::sleep;
+use std::time::Duration;
+
+use itertools::Itertools;
+use quarry_node::rpc::Client;
+
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::output::Output;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Prints the last `tail` lines, or all. With `follow`, it continues until the node has stopped.
+pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> CliResult {
+    let network = context.network();
+    let paths = [network.log_file(), context.datadir.lab_log_file()];
+    let Some(path) = paths.iter().find(|path| path.exists()) else {
+        return Err(CliError::Failure(format!(
+            "there is no log at {}; only a node that is started with `{}` writes one",
+            paths[0].display(),
+            context.command("up --detach")
+        )));
+    };
+    let what = format!("read {}", path.display());
+    let mut log = Log::new(File::open(path).or_fail_to(&what)?);
+    let is_running = || {
+        network.lock_holder_pid().is_some()
+            || !Client::find(network.path()).is_err_and(|it| it.is_offline())
+    };
+    loop {
+        let is_last = !follow || !is_running();
+        let text = log.new_lines().or_fail_to(&what)?;
+        let skipped = tail
+            .take()
+            .map_or(0, |tail| text.lines().count().saturating_sub(tail));
+        let text = text.lines().skip(skipped).join("\n");
+        if !text.is_empty() {
+            Output::new(false).line(text)?;
+        }
+        if is_last {
+            return Ok(());
+        }
+        sleep(POLL_INTERVAL);
+    }
+}
+
+/// A log whose older half the node may drop at any time.
+struct Log {
+    file: File,
+    /// The last line that was read, and the offset of its end.
+    last: String,
+    offset: u64,
+}
+
+impl Log {
+    const fn new(file: File) -> Self {
+        Self {
+            file,
+            last: String::new(),
+            offset: 0,
+        }
+    }
+
+    fn new_lines(&mut self) -> io::Result<String> {
+        if self.file.metadata()?.len() < self.offset {
+            self.offset = 0;
+        }
+        let is_restarted = self.offset == 0;
+        let mut bytes = Vec::new();
+        self.file.seek(SeekFrom::Start(self.offset))?;
+        self.file.read_to_end(&mut bytes)?;
+        bytes.truncate(
+            bytes
+                .iter()
+                .rposition(|it| *it == b'\n')
+                .map_or(0, |at| at + 1),
+        );
+        self.offset += bytes.len() as u64;
+        let text = String::from_utf8_lossy(&bytes);
+        let parts = text.split_once(&self.last).filter(|_| is_restarted);
+        let new = parts.map_or(&*text, |(_, new)| new);
+        if let Some(last) = new.split_inclusive('\n').next_back() {
+            last.clone_into(&mut self.last);
+        }
+        Ok(new.to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_whole_line_is_read_once_although_the_log_is_shortened() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut log = Log::new(file.reopen().unwrap());
+        for (content, new) in [
+            ("one\ntw", "one\n"),
+            ("one\ntwo\n", "two\n"),
+            ("", ""),
+            ("two\n3\n", "3\n"),
+        ] {
+            std::fs::write(&file, content).unwrap();
+            assert_eq!(log.new_lines().unwrap(), new);
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! The `reset` command: deletes the selected network's chain.
+
+use std::io::{self, IsTerminal, Write};
+
+use quarry_core::util::input::escape_controls;
+use serde_json::json;
+
+use super::default_network::{local_name, require_stopped};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+
+const CONSEQUENCES: &str = "The wallets keep their keys, but abandon their payments on this chain. \
+                            Any peer that has the chain will bring it back.";
+
+pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
+    require_stopped(context)?;
+    let name = local_name(context, &context.spec);
+    let chain = format!(
+        "chain of network '{name}' in {}",
+        context.datadir.path().display()
+    );
+    let has_chain = context.network().has_chain();
+    if has_chain {
+        if !is_confirmed {
+            confirm(&chain)?;
+        }
+        context
+            .datadir
+            .reset_chain(&context.spec)
+            .or_fail_to("reset the chain")?;
+    }
+    context.out.show(
+        || json!({ "network": context.spec.name, "deleted": has_chain }),
+        || match has_chain {
+            true => format!("Deleted the {chain}.\n{CONSEQUENCES}"),
+            false => format!("There is no {chain}."),
+        },
+    )
+}
+
+fn confirm(chain: &str) -> CliResult {
+    if !io::stdin().is_terminal() {
+        return Err(CliError::Usage(format!(
+            "cannot prompt without a terminal; to delete the {chain}, add --yes"
+        )));
+    }
+    let question = format!("Delete the {chain}, with all its coins? [y/N] ");
+    let mut response = String::new();
+    write!(io::stderr(), "{}", escape_controls(&question))
+        .and_then(|()| io::stdin().read_line(&mut response))
+        .or_fail_to("prompt")?;
+    match response.trim().to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(CliError::failure("nothing was deleted")),
+    }
+}

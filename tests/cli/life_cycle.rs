@@ -1,0 +1,160 @@
+//! `up -d`, `logs`, `down` and `reset`, and a node whose directory is deleted.
+
+use std::fs;
+
+use serde_json::{Value, json};
+use test_support::cli::{DataDir, Run, wait_until};
+
+const NOBODY: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+const UP: &str =
+    "up -d --listen 127.0.0.1:0 --rpc-listen 127.0.0.1:0 --explorer-listen 127.0.0.1:0";
+
+fn regtest() -> DataDir {
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_CHAIN", "regtest");
+    datadir
+}
+
+fn run(datadir: &DataDir, line: &str) -> Run {
+    datadir.run(&line.split(' ').collect::<Vec<_>>())
+}
+
+fn balance_and_state(datadir: &DataDir) -> Value {
+    let state = datadir.json(&["wallet", "history"])["payments"][0]["state"].take();
+    json!([datadir.json(&["get-balance"])["balance"], state])
+}
+
+#[test]
+fn logs_follows_a_detached_node_until_it_is_down() {
+    let datadir = regtest();
+    run(&datadir, "logs").fails(1, &["no log", "--detach"]);
+    run(&datadir, UP).ok();
+    let mut follower = datadir.spawn(&["logs", "-f"]);
+    let mut lines = follower.lines();
+    let first = lines.next().unwrap();
+    run(&datadir, "mine 1").ok();
+    assert_eq!(run(&datadir, "down").ok(), "Stopped.");
+    let rest: Vec<_> = lines.collect();
+    assert_eq!(follower.wait(), Some(0));
+    assert!(rest.concat().contains("height=1"), "{rest:?}");
+    assert!(
+        run(&datadir, "logs")
+            .ok()
+            .starts_with(&format!("{first}\n{}", rest.join("\n")))
+    );
+    assert_eq!(run(&datadir, "logs -n 1").ok().lines().count(), 1);
+    assert!(run(&datadir, "down").ok().starts_with("No node"));
+}
+
+#[test]
+fn wallet_is_right_after_a_reset_and_after_a_peer_has_brought_the_chain_back() {
+    let (datadir, other) = (regtest(), regtest());
+    let order = format!("send --to {NOBODY} --amount 7 --id 1");
+    for line in ["--chain dev mine 1", "mine 110", &order] {
+        run(&datadir, line).ok();
+    }
+    let before = balance_and_state(&datadir);
+    assert_eq!(before, json!([111 * 50 - 7, "confirmed"]));
+    let peer = other.up(&[]);
+    let join = || datadir.up(&["--peer", peer.summary["p2p"].as_str().unwrap()]);
+    let node = join();
+    run(&other, "rpc waitforblockheight 111").ok();
+    run(&datadir, "reset --yes").fails(1, &["is running"]);
+    drop(node);
+
+    let keys = || ["wallet.json", "regtest/node.key"].map(|it| fs::read(datadir.file(it)).unwrap());
+    let keys_before = keys();
+    fs::write(datadir.file("regtest/db/notes.txt"), "mine").unwrap();
+    run(&datadir, "reset").fails(2, &["--yes"]);
+    assert!(run(&datadir, "reset --yes").ok().contains("bring it back"));
+    assert!(keys() == keys_before && datadir.file("regtest/db/notes.txt").exists());
+    assert_eq!(datadir.json(&["--chain", "dev", "status"])["height"], 1);
+    assert_eq!(balance_and_state(&datadir), json!([0, "dropped"]));
+    run(&datadir, &order).fails(1, &["is dropped"]);
+    // These blocks have the same rewards as the deleted ones.
+    run(&datadir, "mine 110").ok();
+    assert_eq!(balance_and_state(&datadir), json!([110 * 50, "dropped"]));
+
+    let _node = join();
+    wait_until("the chain is back", || {
+        balance_and_state(&datadir) == before
+    });
+    run(&datadir, &order).ok();
+    assert_eq!(datadir.json(&["rpc", "getrawmempool"]), json!([]));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn reset_prompts_and_also_replaces_a_corrupt_chain() {
+    let datadir = regtest();
+    run(&datadir, "mine 1").ok();
+    fs::remove_file(datadir.file("regtest/db/CURRENT")).unwrap();
+    for (response, status) in [("\n", 1), ("y\n", 0)] {
+        let mut terminal = datadir.on_terminal(r#"exec "$quarry" reset"#);
+        terminal.type_in(response);
+        terminal.wait();
+        assert_eq!(run(&datadir, "status").status, status);
+    }
+    assert_eq!(datadir.json(&["status"])["height"], 0);
+}
+
+#[test]
+fn node_exits_without_its_directory_and_writes_nothing_into_the_next_one() {
+    let datadir = regtest();
+    let mut node = datadir.up(&[]);
+    node.signal("-STOP");
+    fs::rename(datadir.file("regtest"), datadir.file("moved")).unwrap();
+    fs::create_dir_all(datadir.file("regtest/db")).unwrap();
+    node.signal("-CONT");
+    assert_eq!(node.wait(), Some(1));
+    assert!(!datadir.file("regtest/mempool.dat").exists());
+}
+
+#[test]
+fn status_and_mine_name_the_mining_address() {
+    let datadir = regtest();
+    let _node = datadir.up(&[
+        "--mining-address",
+        NOBODY,
+        "--hash-rate",
+        "0",
+        "--allow-peer",
+        "none",
+    ]);
+    assert!(run(&datadir, "mine 1").stderr.contains(NOBODY));
+    assert_eq!(
+        run(&datadir, &format!("mine 2 --address {NOBODY}")).stderr,
+        ""
+    );
+    wait_until("status has the balance", || {
+        datadir.json(&["status"])["node"]["mining_balance"] == 100
+    });
+    let status = run(&datadir, "status").ok();
+    assert!(status.contains(&format!("{NOBODY} (balance")), "{status}");
+    assert!(
+        status.contains("only for the node's allowed peers"),
+        "{status}"
+    );
+}
+
+#[test]
+fn short_help_fits_one_screen_and_the_long_one_has_the_rest() {
+    let datadir = DataDir::new();
+    for (command, omitted) in [
+        ("", "reindex"),
+        ("up ", "--kademlia"),
+        ("network up ", "--seed"),
+    ] {
+        let short = run(&datadir, &format!("{command}-h")).ok();
+        let is_narrow = short.lines().all(|line| line.chars().count() <= 100);
+        assert!(
+            is_narrow && short.lines().count() <= 45 && !short.contains(omitted),
+            "{short}"
+        );
+        assert!(
+            run(&datadir, &format!("{command}--help"))
+                .ok()
+                .contains(omitted)
+        );
+    }
+}

@@ -1,0 +1,86 @@
+#!/usr/bin/env bash
+# Checks a plain `docker compose up` in the repository's root, and the pytest recipe of
+# docs/development.md beside it. tests/containers.rs runs this:
+#
+#     root.sh RELEASE_DIR
+#
+# Exits with 77 if it cannot run on this machine.
+set -euo pipefail
+
+root=$(cd "$(dirname "$0")/../.." && pwd)
+export COMPOSE_PROJECT_NAME=quarry-test-root QUARRY_IMAGE=quarry:test-root
+unset COMPOSE_FILE QUARRY_CHAIN QUARRY_NO_MINE QUARRY_HASH_RATE QUARRY_DASHBOARD_PORT QUARRY_MINING_ADDRESS
+python=${XDG_CACHE_HOME:-$HOME/.cache}/quarry/tools/clients/bin/python
+nobody=1111111111111111111114oLvT2
+
+tool=(docker compose)
+docker compose version > /dev/null 2>&1 || tool=(docker-compose)
+if ! command -v "${tool[0]}" > /dev/null; then
+    echo "SKIPPED: Compose in the root: Compose is not installed" >&2
+    exit 77
+fi
+"$root/tests/containers/image.sh" "$1" "$QUARRY_IMAGE"
+# shellcheck source=tests/containers/checks.sh
+. "$root/tests/containers/checks.sh"
+cd "$root"
+
+compose() { "${tool[@]}" "$@"; }
+lab() { compose exec -T lab quarry network "$@"; }
+agree() { quietly lab wait --nodes 3 --timeout 3m; }
+up() { quietly compose up --detach && agree; }
+link() { compose logs --no-color lab | sed -n 's/.*Dashboard: //p' | tail -n 1; }
+http() { curl --silent --show-error --fail --noproxy '*' --max-time 60 "$@"; }
+
+# rpc NODE METHOD CURL_FLAG…
+rpc() { http --data "{\"id\": 1, \"method\": \"$2\"}" "${@:3}" "$(compose port --index "$1" node 7668)"; }
+
+# recipe NUMBER: prints that block of the guide's Python code.
+recipe() {
+    awk -v wanted="$1" '/^```/ { inside = $0 == "```python" && ++count == wanted; next } inside' docs/development.md
+}
+
+finish() {
+    local status=$?
+    set +e
+    ((status == 0)) || compose logs --no-color --tail 15
+    compose down --volumes --timeout 1 > /dev/null 2>&1
+    docker image rm "$QUARRY_IMAGE" > /dev/null
+    [ ! -f "$scratch/failed" ] || cat "$scratch/failed"
+    rm -rf "$scratch"
+    exit "$status"
+}
+trap finish EXIT
+quietly compose down --volumes # after an interrupted run
+
+QUARRY_MINING_ADDRESS=$nobody check "three nodes start" up
+first=$(link)
+check "the printed link controls the lab" quietly http --header "Authorization: Bearer ${first#*token=}" \
+    --data '{"action":"mining","on":false}' "${first%#*}api/action"
+password=$(compose exec -T lab cat /data/credentials/rpc-password)
+for node in 1 2 3; do
+    check "the host reaches the RPC of node $node" prints "node-$node" rpc $node getnodeinfo --user "lab:$password"
+done
+check "but not without the password" fails_with 401 rpc 1 getnodeinfo
+check "the nodes mine to the given address" prints $nobody lab exec 3 -- rpc getminingstatus
+
+recipe 5 | sed "s/docker compose/${tool[*]}/" > "$scratch/conftest.py"
+recipe 4 > "$scratch/test_partition.py"
+COMPOSE_FILE=$root/deploy/compose.yaml check "the recipe passes in a second project" \
+    prints "1 passed" "$python" -B -m pytest --rootdir "$scratch" "$scratch"
+
+id=$(compose ps -q node | tail -n 1)
+docker network disconnect "${COMPOSE_PROJECT_NAME}_default" "$id"
+quietly compose restart lab
+quietly lab wait --nodes 2
+docker network connect "${COMPOSE_PROJECT_NAME}_default" "$id"
+check "a lab that was restarted during a partition finds every node" agree
+
+quietly compose down
+QUARRY_CHAIN=regtest check "they start again on regtest" up
+check "the link is the same" test "$(link)" = "$first"
+quietly lab mine 1 2
+tip=$(lab exec 1 -- rpc getbestblockhash 2> /dev/null)
+quietly compose down
+check "they start without the variable" up
+check "and stay on that chain, without mining" prints "$tip" compose exec -T node quarry rpc getbestblockhash
+say passed
