@@ -69,6 +69,7 @@ def whole_help(quarry: Quarry, *words: str) -> str:
     if "Show all commands and options" not in short:
         return short
     text = re.sub(r"(?m)^( {2,6}-.*)\n {10}", r"\1  ", quarry(*words, "--help"))
+    text = re.sub(r"\n {10}- (\w+):.*", r" `\1`", text).replace("` `", "`, `")
     text = re.sub(r"\n\s*\n {10}|\n {10}", " ", text)
     return re.sub(r"\n\n(?= +-)", "\n", text)
 
@@ -116,7 +117,7 @@ class Command:
             yield "## Global flags"
         if rows := [(f"`{name}`", text) for name, text in self.arguments]:
             yield table(("Argument", "Meaning"), rows)
-        if shared := [f"`{name.split()[0]}`" for name, _ in self.shared]:
+        if shared := [f"`{name.split(', ')[-1].split()[0]}`" for name, _ in self.shared]:
             yield f"It also takes these flags of `{self.name.rpartition(' ')[0]}`: {', '.join(shared)}."
         for command in filter(Command.has_section, self.subcommands):
             yield from command.sections()
