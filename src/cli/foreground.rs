@@ -20,6 +20,9 @@ use super::term::stream;
 /// own threads.
 const MAX_WORKERS: usize = 4;
 
+/// On a screen, reorgs and payments get lines of their own.
+const SCREEN_FILTER: &str = "warn,reorg=off,quarry::wallet_service::fate=off";
+
 /// Shutdown timeout of the tokio runtime, after the work has ended.
 const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -66,8 +69,7 @@ pub(crate) fn start_output(
     let colours = !is_detached && io::stderr().is_terminal();
     stream::never_block();
     match screen.clone().filter(|_| colours) {
-        // On a screen, reorgs get a highlighted line of their own.
-        Some(screen) => context.log_to("warn,reorg=off", colours, caller, move |line| {
+        Some(screen) => context.log_to(SCREEN_FILTER, colours, caller, move |line| {
             screen.styled(line)
         }),
         None => {

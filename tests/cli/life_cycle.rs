@@ -33,7 +33,9 @@ fn logs_follows_a_detached_node_until_it_is_down() {
     let mut lines = follower.lines();
     let first = lines.next().unwrap();
     run(&datadir, "mine 1").ok();
-    assert_eq!(run(&datadir, "down").ok(), "Stopped.");
+    let mut second = datadir.spawn(&["down"]);
+    run(&datadir, "down").ok();
+    assert_eq!(second.wait(), Some(0));
     let rest: Vec<_> = lines.collect();
     assert_eq!(follower.wait(), Some(0));
     assert!(rest.concat().contains("height=1"), "{rest:?}");
@@ -157,4 +159,17 @@ fn short_help_fits_one_screen_and_the_long_one_has_the_rest() {
                 .contains(omitted)
         );
     }
+}
+
+#[test]
+fn replica_forgets_the_addresses_of_its_last_run() {
+    let (host, mut replica) = (regtest(), regtest());
+    let peer = host.up(&[]);
+    let _node = replica.up(&["--peer", peer.summary["p2p"].as_str().unwrap()]);
+    let known = |datadir: &DataDir| datadir.json(&["rpc", "getnodeaddresses"]);
+    wait_until("the address is known", || known(&replica) != json!([]));
+    run(&replica, "down").ok();
+    replica.set("QUARRY_REPLICA", "1");
+    let _node = replica.up(&[]);
+    assert_eq!(known(&replica), json!([]));
 }

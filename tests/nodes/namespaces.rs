@@ -282,7 +282,8 @@ fn host_of_a_compose_network_joins_it_only_on_request() {
         second.call("getconnectioncount", &[]) != 0 && has_searched(&second) && has_searched(&host)
     });
     assert_eq!(host.call("getconnectioncount", &[]), 0);
-    host.ok(&["peers", "add", "10.77.0.2:7667"]);
+    host.stop();
+    host.up(&["--peer", "10.77.0.2:7667"]);
     eventually(60, "the host joins", || {
         host.call("getconnectioncount", &[]) != 0
     });

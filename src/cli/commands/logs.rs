@@ -8,6 +8,7 @@ use std::time::Duration;
 use itertools::Itertools;
 use quarry_node::rpc::Client;
 
+use crate::cli::backend::other_node_hint;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::Output;
@@ -17,6 +18,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Prints the last `tail` lines, or all. With `follow`, it continues until the node has stopped.
 pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> CliResult {
     let network = context.network();
+    let is_running = || {
+        network.lock_holder_pid().is_some()
+            || !Client::find(network.path()).is_err_and(|it| it.is_offline())
+    };
+    if let Some(hint) = other_node_hint(context).filter(|_| !is_running()) {
+        context.out.note(format_args!("note: {hint}"));
+    }
     let paths = [network.log_file(), context.datadir.lab_log_file()];
     let Some(path) = paths.iter().find(|path| path.exists()) else {
         return Err(CliError::Failure(format!(
@@ -27,10 +35,6 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
     };
     let what = format!("read {}", path.display());
     let mut log = Log::new(File::open(path).or_fail_to(&what)?);
-    let is_running = || {
-        network.lock_holder_pid().is_some()
-            || !Client::find(network.path()).is_err_and(|it| it.is_offline())
-    };
     loop {
         let is_last = !follow || !is_running();
         let text = log.new_lines().or_fail_to(&what)?;

@@ -53,7 +53,8 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
         && let Some(other) = mining_address(context, &backend).filter(|it| *it != address)
     {
         context.out.note(format_args!(
-            "note: `mine` pays the wallet, not the mining address; to pay that, add --address {other}"
+            "note: `mine` pays the wallet, not the mining address; to pay that, add \
+             --address {other}"
         ));
     }
     let mut hashes = Vec::new();

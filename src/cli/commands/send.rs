@@ -198,7 +198,7 @@ fn pay(
             hash.and_then(|it| it.parse().ok())
         }
         Some(payment) if payment.state != PaymentState::Pending => {
-            warnings.push(sentence(payment));
+            warnings.extend(args.wait.is_none().then(|| sentence(payment)));
             None
         }
         _ => wallet.deliver(

@@ -34,9 +34,16 @@ pub(super) fn run(context: &Context) -> CliResult {
 
 /// Like [`run`], but succeeds if no node is running, as `docker compose down` does.
 pub(super) fn down(context: &Context) -> CliResult {
-    let is_down = || Client::find(context.network().path()).is_err_and(|it| it.is_offline());
-    if context.is_ephemeral() || context.network().lock_holder_pid().is_some() || !is_down() {
-        return run(context);
+    let network = context.network();
+    let is_offline = || Client::find(network.path()).is_err_and(|it| it.is_offline());
+    let start = Instant::now();
+    // The node may be starting, or another command may be stopping it.
+    while context.is_ephemeral() || network.lock_holder_pid().is_some() || !is_offline() {
+        let stopped = run(context);
+        if stopped.is_ok() || context.is_ephemeral() || start.elapsed() >= TIMEOUT {
+            return stopped;
+        }
+        sleep(POLL_INTERVAL);
     }
     if let Some(hint) = other_node_hint(context) {
         context.out.note(format_args!("note: {hint}"));

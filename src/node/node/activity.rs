@@ -61,8 +61,10 @@ pub struct ActivityWatch {
 
 impl ActivityWatch {
     pub(super) fn new(node: NodeView, payout: Option<PubkeyHash>, is_polled: bool) -> Self {
+        // Without a terminal, this releases the events that wait for their first subscriber.
+        let payments = node.wallets.subscribe();
         Self {
-            events: is_polled.then(|| (node.chain.subscribe(), node.wallets.subscribe())),
+            events: is_polled.then(|| (node.chain.subscribe(), payments)),
             notices: node.notices(),
             node,
             payout,

@@ -60,9 +60,12 @@ use quarry_core::util::sync::lock;
 use rebroadcast::has_unconfirmed;
 pub(crate) use rebroadcast::{abandon, wallet_transaction};
 pub use startup::check_startup_wallets;
-use tokio::sync::broadcast;
+use tokio::sync::broadcast::{Receiver, Sender, channel};
 
 use crate::wallet::{self, TxStore, Wallet, WalletError};
+
+/// The events of one sync.
+type Events = Vec<PaymentEvent>;
 
 /// The number of syncs whose events a subscriber may leave unread.
 const EVENT_CAPACITY: usize = 256;
@@ -87,8 +90,8 @@ struct Inner {
     unlisted: Mutex<BTreeMap<String, LoadedWallet>>,
     /// The tip before the last sync.
     synced_at: Mutex<Option<(BlockHash, u32)>>,
-    /// The mutex keeps the public type unwind safe.
-    events: Mutex<broadcast::Sender<Vec<PaymentEvent>>>,
+    /// The receiver is for the first subscriber, which may come after the first sync.
+    events: Mutex<(Sender<Events>, Option<Receiver<Events>>)>,
     /// Held while a call uses a wallet that is not loaded, and to load or unload one. Only one instance of
     /// a wallet can open its index.
     opening: Mutex<()>,
@@ -100,13 +103,14 @@ impl WalletService {
         let data_dir = data_dir.into();
         let default = wallet::wallet_file(&data_dir, "").expect("the empty wallet name is valid");
         let default = LoadedWallet::new(String::new(), default);
+        let (sender, first) = channel(EVENT_CAPACITY);
         Self {
             inner: Arc::new(Inner {
                 data_dir,
                 loaded: Mutex::new(BTreeMap::from([(String::new(), default)])),
                 unlisted: Mutex::default(),
                 synced_at: Mutex::default(),
-                events: Mutex::new(broadcast::Sender::new(EVENT_CAPACITY)),
+                events: Mutex::new((sender, Some(first))),
                 opening: Mutex::default(),
             }),
             max_tx_fee: Amount::from_units(wallet::ABSURD_FEE).expect("0.1 coin is a valid amount"),
@@ -198,6 +202,19 @@ impl WalletService {
         wallet.inspect(LoadedWallet::unload);
     }
 
+    /// Closes the unlisted wallets whose files are gone or unusable, unless a call is using one.
+    fn close_replaced(&self) {
+        let Ok(_opening) = self.inner.opening.try_lock() else {
+            return;
+        };
+        let unlisted = lock(&self.inner.unlisted).clone();
+        for (name, wallet) in unlisted {
+            if matches!(wallet.with_keys(|_| ()), Err(Error::Wallet(_))) {
+                self.close_unlisted(&name);
+            }
+        }
+    }
+
     /// Opens the wallets that have sent a payment which the chain lacks, so that it is rebroadcast and
     /// its state is reported. Blocking.
     fn open_senders(&self, context: &WalletContext) {
@@ -251,8 +268,9 @@ impl WalletService {
     }
 
     /// Subscribes to the events of all open wallets.
-    pub(crate) fn subscribe(&self) -> broadcast::Receiver<Vec<PaymentEvent>> {
-        lock(&self.inner.events).subscribe()
+    pub(crate) fn subscribe(&self) -> Receiver<Events> {
+        let (sender, first) = &mut *lock(&self.inner.events);
+        first.take().unwrap_or_else(|| sender.subscribe())
     }
 
     /// The names of the loaded wallets.
@@ -354,6 +372,7 @@ impl WalletService {
         if before.is_none_or(|(hash, height)| reader.hash_at(height) != Some(hash)) {
             self.open_senders(context);
         }
+        self.close_replaced();
         // The mempool responds only between two changes, so no wallet sees half a replacement.
         context.mempool.info_blocking();
         let (mut is_synced, mut events) = (true, Vec::new());
@@ -367,7 +386,7 @@ impl WalletService {
         }
         if !events.is_empty() {
             // Only a terminal subscribes.
-            let _ = lock(&self.inner.events).send(events);
+            let _ = lock(&self.inner.events).0.send(events);
         }
         is_synced
     }

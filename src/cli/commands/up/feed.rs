@@ -28,16 +28,7 @@ pub(super) async fn print(screen: &Screen, mut watch: ActivityWatch, stop: &Canc
         .await
         .is_some()
     {
-        // The screen shows the warnings of the log too.
-        let is_logged =
-            |it: &Activity| matches!(it, Activity::Payment(event) if event.is_warning());
-        waiting.extend(
-            watch
-                .poll(stop)
-                .await
-                .into_iter()
-                .filter(|it| !is_logged(it)),
-        );
+        waiting.extend(watch.poll(stop).await);
         if waiting.is_empty() || Instant::now() < next_output || stop.is_cancelled() {
             continue;
         }

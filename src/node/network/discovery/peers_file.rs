@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use libp2p::PeerId;
+use quarry_core::os::pod::is_replica;
 use quarry_core::util::log;
 use serde::{Deserialize, Serialize};
 
@@ -71,10 +72,17 @@ impl PeerStore {
                 File::default()
             }
         };
+        let has_had_peers = file.has_had_peers();
+        // mDNS finds the other containers. Any further address may lead to a node on the host.
+        let peers = if is_replica() {
+            FilePeers::default()
+        } else {
+            file.peers
+        };
         Self {
             path: path.into(),
-            has_had_peers: file.has_had_peers(),
-            table: AddressBook::from_file(file.peers),
+            has_had_peers,
+            table: AddressBook::from_file(peers),
             anchors: file.anchors,
             bans: file.bans,
             changed: false,

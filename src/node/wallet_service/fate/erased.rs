@@ -37,15 +37,18 @@ fn height_of(reward: &Transaction) -> Option<u32> {
     }
 }
 
-/// Reads a block outside the active chain. One that was never connected may belong to a download in
-/// progress, and does not count.
+/// Reads a block outside the active chain, unless it belongs to a download in progress.
 fn disconnected(
     reader: &ChainReader,
     (height, hash): (u32, BlockHash),
 ) -> Result<Option<Block>, StorageError> {
     match reader.header_info(&hash).map(|it| it.state) {
-        Some(BodyState::Connected | BodyState::Invalid) => reader.block_at(&hash, height),
-        _ => Ok(None),
+        Some(BodyState::Stored)
+            if reader.ancestor(&reader.best_header().hash, height) == Some(hash) =>
+        {
+            Ok(None)
+        }
+        _ => reader.block_at(&hash, height),
     }
 }
 

@@ -18,8 +18,6 @@ use crate::wallet_service::{OpenWallet, WalletContext};
 /// A payment that is first seen deeper in the chain causes no event. Otherwise a download would
 /// read all the wallet's rewards again.
 const MAX_NEW_DEPTH: u32 = 1_000;
-/// Further warnings of one sync are logged at the level `info`, which a terminal does not show.
-const MAX_WARNINGS: usize = 5;
 
 /// A payment has a new state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,13 +31,6 @@ pub struct PaymentEvent {
     pub description: String,
     /// The state that has ended, if it was one that the owner may have acted on.
     pub was: Option<PaymentState>,
-}
-
-impl PaymentEvent {
-    /// Whether the owner may have to act. The log then has the event as a warning.
-    pub fn is_warning(&self) -> bool {
-        self.was.is_some() || self.state.has_failed()
-    }
 }
 
 impl fmt::Display for PaymentEvent {
@@ -187,24 +178,12 @@ impl Reporter {
 
 fn log_all(wallet: &str, events: &[PaymentEvent]) {
     // The default wallet's name is empty.
-    let (wallet, mut warnings) = (Some(wallet).filter(|name| !name.is_empty()), 0);
+    let wallet = Some(wallet).filter(|name| !name.is_empty());
     for event in events {
-        warnings += usize::from(event.is_warning());
-        if event.is_warning() && warnings <= MAX_WARNINGS {
+        if event.was.is_some() || event.state.has_failed() {
             log::warn!(wallet, txid = %event.txid, "{event}");
         } else {
             log::info!(wallet, txid = %event.txid, "{event}");
         }
-    }
-    if warnings > MAX_WARNINGS {
-        let lost = events
-            .iter()
-            .filter(|it| it.state == PaymentState::Lost)
-            .count();
-        log::warn!(
-            wallet,
-            "{warnings} payments have changed their state ({lost} lost); the command \
-             `wallet history` lists them"
-        );
     }
 }

@@ -87,7 +87,8 @@ pub(crate) enum Fate {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loss {
     /// The block at this height spends an input of it or of an ancestor.
-    Conflict(u32),
+    /// The transaction that does so is named if it pays one of the same recipients.
+    Conflict(u32, Option<Txid>),
     /// The block of a reward that it descends from was disconnected.
     RewardErased,
 }
@@ -113,7 +114,9 @@ impl Fate {
         };
         let erased = Self::Lost(Loss::RewardErased);
         match (tx.place, open.tx_store.missing_ancestor(&tx.txid)) {
-            (TxStatus::Conflicted { with: Some(block) }, _) => Self::Lost(Loss::Conflict(block.1)),
+            (TxStatus::Conflicted { with: Some(block) }, _) => {
+                Self::Lost(Loss::Conflict(block.1, versions::similar(open, tx)))
+            }
             (_, Some((missing, _))) if is_erased(missing.txid) => erased,
             _ if tx.fee.is_none() && is_erased(tx.txid) => erased,
             (TxStatus::Conflicted { .. }, _) => Self::Contested,
@@ -163,8 +166,12 @@ impl Fate {
                  wallet no longer sends it, but another node that has it may still confirm it"
             }
             Self::Replaced(txid) => &format!("{txid} makes the same payment with another fee"),
-            Self::Lost(Loss::Conflict(height)) => &format!(
+            Self::Lost(Loss::Conflict(height, None)) => &format!(
                 "another transaction, in block {height}, has spent the coins that it needs"
+            ),
+            Self::Lost(Loss::Conflict(height, Some(txid))) => &format!(
+                "another transaction, in block {height}, has spent the coins that it needs; that \
+                 transaction, {txid}, pays the same recipient"
             ),
             Self::Lost(Loss::RewardErased) => {
                 "its coins come from the reward of a block that another branch has replaced"

@@ -1,6 +1,8 @@
 //! Two transactions are versions of one payment if they conflict and pay the same recipients, apart
 //! from the fee.
 
+use std::collections::HashSet;
+
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, Transaction, Txid};
 
@@ -22,6 +24,23 @@ pub(super) fn replacement(
             && id_of(context, open, tx) == id_of(context, open, other)
     });
     found.map(|it| it.txid)
+}
+
+/// Finds a confirmed transaction that conflicts with `tx`, and pays one of its recipients any amount.
+pub(super) fn similar(open: &OpenWallet<'_>, tx: &WalletTx) -> Option<Txid> {
+    let recipients = |tx: &WalletTx| -> HashSet<_> {
+        Effect::of(open, tx)
+            .outputs
+            .iter()
+            .map(|it| it.hash)
+            .collect()
+    };
+    open.tx_store.wallet_conflicts(tx).into_iter().find(|txid| {
+        let other = open.tx_store.transaction(txid);
+        other.is_some_and(|it| {
+            it.place.is_confirmed() && !recipients(&it).is_disjoint(&recipients(tx))
+        })
+    })
 }
 
 /// Returns the idempotency key of a transaction, or of another version of it.

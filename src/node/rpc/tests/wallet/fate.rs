@@ -79,7 +79,11 @@ fn conflicted_payment_returns_with_its_coins_unless_it_was_repeated() {
         let rival = node.signed_spend(&inputs, json!({ EXTERNAL: 100 }), 0);
         node.call("generateblock", json!([EXTERNAL, [rival]]));
         let lost = "lost: another transaction, in block 4, has spent the coins that it needs";
-        assert_eq!(node.state_of("", &first), lost);
+        let said = node.state_of("", &first);
+        assert!(
+            said.starts_with(lost) && said.ends_with("pays the same recipient"),
+            "{said}"
+        );
         if is_repeated {
             assert_eq!(node.send_away(7)["earlier"], json!([first]));
         }
@@ -291,6 +295,11 @@ fn wallet_that_was_only_read_can_be_replaced_and_loaded() {
     let wallets = node.dir.path().join("wallets");
     std::fs::remove_dir_all(&wallets).unwrap();
     crate::wallet::Wallet::create(wallets.join("shop.json"), None).unwrap();
+    assert!(
+        node.context
+            .wallet
+            .sync(&node.context.wallet_context(), false)
+    );
     assert_eq!(balance(), Some(0.0));
     node.call("loadwallet", json!(["shop"]));
     assert_eq!(balance(), Some(0.0));
