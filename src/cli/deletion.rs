@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
+use std::thread;
 use std::time::Duration;
 
 use quarry_core::util::input::escape_controls;
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::error::FAILURE;
@@ -21,24 +21,24 @@ pub(super) fn exit_without(dir: PathBuf, stop: CancellationToken) {
     let Ok((own, open)) = File::open(&dir).and_then(|it| Ok((it.metadata()?, it))) else {
         return;
     };
-    tokio::spawn(async move {
-        let _open = open;
-        while stop
-            .run_until_cancelled(sleep(CHECK_INTERVAL))
-            .await
-            .is_some()
-        {
-            let is_gone = match fs::metadata(&dir) {
-                Ok(found) => (found.dev(), found.ino()) != (own.dev(), own.ino()),
-                Err(error) => error.kind() == io::ErrorKind::NotFound,
-            };
-            if is_gone && !stop.is_cancelled() {
-                let _ = crossterm::terminal::disable_raw_mode();
-                let dir = escape_controls(&dir.to_string_lossy());
-                let _ = writeln!(io::stderr(), "\nerror: {dir} was deleted or moved");
-                // A graceful shutdown would write into the directory of the next node.
-                signal_hook::low_level::exit(FAILURE.into());
+    // The node also works without this thread.
+    let _ = thread::Builder::new()
+        .name("directory".into())
+        .spawn(move || {
+            let _open = open;
+            while !stop.is_cancelled() {
+                thread::sleep(CHECK_INTERVAL);
+                let is_gone = match fs::metadata(&dir) {
+                    Ok(found) => (found.dev(), found.ino()) != (own.dev(), own.ino()),
+                    Err(error) => error.kind() == io::ErrorKind::NotFound,
+                };
+                if is_gone && !stop.is_cancelled() {
+                    let _ = crossterm::terminal::disable_raw_mode();
+                    let dir = escape_controls(&dir.to_string_lossy());
+                    let _ = writeln!(io::stderr(), "\nerror: {dir} was deleted or moved");
+                    // A graceful shutdown would write into the directory of the next node.
+                    signal_hook::low_level::exit(FAILURE.into());
+                }
             }
-        }
-    });
+        });
 }

@@ -24,6 +24,7 @@ class Walk:
     def __init__(self, network: Network, seed: int) -> None:
         self.random, self.network = random.Random(seed), network
         self.ledger = self.network.ledger
+        self.has_deep_coins = seed % 2 == 0
         self.log: list[str] = []
         self.outcomes: Counter[str] = Counter()
         self.steps: Counter[str] = Counter()
@@ -94,6 +95,8 @@ class Walk:
         self.network.link()
         for address in [address for node in self.nodes for address in node.wallet.addresses]:
             self.network.mine(self.nodes[0], 3, address)
+        if self.has_deep_coins:
+            self.network.mine(self.nodes[0], checks.SETTLED_DEPTH)
         self.healed = self.chain(self.nodes[0])
 
     def chain(self, node: Node) -> Chain:

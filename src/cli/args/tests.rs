@@ -222,7 +222,13 @@ fn unknown_word<'a>(root: &clap::Command, typed: &'a str) -> Option<&'a str> {
             if argument.get_action().takes_values() && !flag.contains('=') {
                 words.next_if(|value| !value.starts_with("--"));
             }
+        } else if let Some(letter) = word.strip_prefix('-').filter(|_| command.has_subcommands()) {
+            let mut shorts = command.get_arguments().filter_map(clap::Arg::get_short);
+            if !shorts.any(|short| letter == short.to_string()) {
+                return Some(word);
+            }
         } else if command.has_subcommands()
+            && (command.get_name(), word) != ("network", "up")
             && word.bytes().all(|c| c.is_ascii_lowercase() || c == b'-')
         {
             match command.find_subcommand(word) {

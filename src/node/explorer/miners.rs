@@ -1,8 +1,5 @@
 //! Who has mined a block: the recipient of its first coinbase output.
 
-use std::collections::HashMap;
-use std::sync::Mutex;
-
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Block, BlockHash, PubkeyHash};
 use quarry_core::util::sync::lock;
@@ -12,10 +9,6 @@ use super::site::Site;
 
 /// This exceeds the number of blocks in the largest block tree.
 const MAX_CACHED: usize = 6_000;
-
-/// Without this cache, the home page would read a hundred blocks at each event.
-#[derive(Default)]
-pub(super) struct MinerCache(Mutex<HashMap<BlockHash, Option<PubkeyHash>>>);
 
 pub(super) struct Miner {
     pub(super) hash: PubkeyHash,
@@ -39,7 +32,7 @@ pub(super) fn miner_of(site: &Site, block: BlockHash) -> Result<Option<Miner>, R
 }
 
 fn recipient(site: &Site, block: BlockHash) -> Result<Option<PubkeyHash>, RequestError> {
-    if let Some(known) = lock(&site.miners.0).get(&block) {
+    if let Some(known) = lock(&site.miners).get(&block) {
         return Ok(*known);
     }
     let Some(bytes) = site.reader().raw_block(&block)? else {
@@ -48,7 +41,7 @@ fn recipient(site: &Site, block: BlockHash) -> Result<Option<PubkeyHash>, Reques
     let coinbase =
         Block::transaction_at(&bytes, 0).map_err(|error| RequestError::internal(&error))?;
     let found = coinbase.and_then(|tx| tx.outputs.first()?.script_pubkey.as_p2pkh());
-    let mut cache = lock(&site.miners.0);
+    let mut cache = lock(&site.miners);
     if cache.len() >= MAX_CACHED {
         cache.clear();
     }

@@ -19,7 +19,6 @@ use tokio_util::sync::CancellationToken;
 use super::counters::{self, Counters};
 use super::index::Index;
 use super::mempool_log::MempoolLog;
-use super::miners::MinerCache;
 use super::site::{Config, ExplorerContext, Site};
 use super::{access, esplora, events, health, metrics, pages};
 use crate::http::{HostPolicy, Limits, PermitPool};
@@ -80,7 +79,7 @@ pub(crate) fn application(
         run: getrandom::u64().unwrap_or_else(|_| unix_now()),
         hosts: HostPolicy::new(config.allowed_hosts.clone()),
         config,
-        miners: MinerCache::default(),
+        miners: Default::default(),
         permits: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),
     });
     let app = router(Arc::clone(&site));

@@ -1,10 +1,11 @@
 //! The configuration and the state that all request handlers share.
 
+use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use quarry_core::primitives::PubkeyHash;
+use quarry_core::primitives::{BlockHash, PubkeyHash};
 use quarry_core::util::format::tail;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -14,7 +15,6 @@ use super::counters::Counters;
 use super::error::RequestError;
 use super::index::Index;
 use super::mempool_log::MempoolLog;
-use super::miners::MinerCache;
 use crate::chain::{ChainHandle, ChainReader, SettableClock};
 use crate::http::{HostPolicy, PermitPool};
 use crate::mempool::MempoolHandle;
@@ -68,7 +68,8 @@ pub struct Site {
     pub(super) config: Config,
     pub(super) index: Arc<Index>,
     pub(super) mempool_log: MempoolLog,
-    pub(super) miners: MinerCache,
+    /// The miners of blocks. Without this cache, the home page would read a hundred blocks at each event.
+    pub(super) miners: Mutex<HashMap<BlockHash, Option<PubkeyHash>>>,
     pub(super) counters: Arc<Counters>,
     pub(super) subscribers: Arc<Semaphore>,
     pub(super) cancel: CancellationToken,
