@@ -283,8 +283,11 @@ fn host_of_a_compose_network_joins_it_only_on_request() {
     });
     assert_eq!(host.call("getconnectioncount", &[]), 0);
     host.stop();
-    host.up(&["--peer", "10.77.0.2:7667"]);
+    let invitation = first.call("getnetworkinfo", &[])["invitation"].take();
+    host.up(&["--join", invitation.as_str().unwrap()]);
     eventually(60, "the host joins", || {
         host.call("getconnectioncount", &[]) != 0
     });
+    let joined = std::fs::read_to_string(host.database().with_file_name("joined.toml")).unwrap();
+    assert!(joined.contains("no-mdns = true"), "{joined}");
 }

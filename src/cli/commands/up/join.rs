@@ -7,6 +7,7 @@ use std::path::{self, Path, PathBuf};
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::{Readers, write_atomic};
+use quarry_core::os::interfaces::is_in_docker_network;
 use quarry_core::os::pod::is_pod;
 use quarry_node::network::{
     FetchError, Invitation, check_network_key, fetch_spec, fetch_spec_on_lan,
@@ -74,6 +75,14 @@ pub(super) fn with_remembered(
             peers.push(peer);
         }
     }
+    let has_containers = peers
+        .iter()
+        .chain(settings.bootnode.iter().flatten())
+        .any(|it| is_container(it));
+    settings.no_mdns = settings
+        .no_mdns
+        .or(joined.no_mdns)
+        .or(has_containers.then_some(true));
     if let (None, Some(key)) = (&settings.network_key_file, joined.network_key_file) {
         let file = network.path().join(JOINED_FILE);
         check_network_key(&key).or_fail_to(format!(
@@ -84,6 +93,13 @@ pub(super) fn with_remembered(
         settings.network_key_file = Some(key);
     }
     Ok(settings)
+}
+
+/// Whether a peer is in a Compose network that this machine hosts. mDNS is then off by default, or the
+/// node would relay the chain of its LAN to the containers.
+fn is_container(peer: &str) -> bool {
+    peer.split(['/', ':'])
+        .any(|part| part.parse().is_ok_and(is_in_docker_network))
 }
 
 /// Formats `quarry up` for joining another network in `datadir`.
@@ -125,6 +141,10 @@ fn remember(network: &NetworkDir, peers: &[String], key: Option<&Path>) -> CliRe
     table.insert("peer".into(), peers.to_vec().into());
     if let Some(key) = key {
         table.insert("network-key-file".into(), key.display().to_string().into());
+    }
+    // The containers' network may be down at the next start.
+    if peers.iter().any(|it| is_container(it)) {
+        table.insert("no-mdns".into(), true.into());
     }
     let text = format!("# Written by `quarry up`. Delete a line to forget it.\n{table}");
     let file = network.path().join(JOINED_FILE);

@@ -18,7 +18,6 @@ use accounts::Accounts;
 use banner::Summary;
 pub(super) use join::join;
 use quarry_core::consensus::ChainSpec;
-use quarry_core::os::interfaces::is_in_docker_network;
 use quarry_core::primitives::PubkeyHash;
 use quarry_node::node::{
     self, Config, Ephemeral, Handover, NodeSettings, RunningNode, StartError, StratumSettings,
@@ -232,11 +231,7 @@ fn open_log(context: &Context) -> CliResult<File> {
 }
 
 pub(super) fn config(context: &Context) -> CliResult<Config> {
-    let mut settings = join::with_remembered(context.settings.clone(), &context.network())?;
-    // The node would relay the chain of its LAN to the containers.
-    settings.no_mdns = settings
-        .no_mdns
-        .or(joins_containers(&settings).then_some(true));
+    let settings = join::with_remembered(context.settings.clone(), &context.network())?;
     let mine_to = mine_to(context)?;
     let stratum = match settings.stratum_listen {
         None => None,
@@ -253,13 +248,6 @@ pub(super) fn config(context: &Context) -> CliResult<Config> {
         rpc_users: rpc_users(settings.rpc_auth.as_deref().unwrap_or_default())?,
         ..Config::new(context.datadir.clone(), context.spec.clone(), settings)
     })
-}
-
-/// Whether a configured peer is in a Compose network that this machine hosts.
-fn joins_containers(settings: &NodeSettings) -> bool {
-    let peers = settings.peer.iter().chain(&settings.bootnode).flatten();
-    let mut parts = peers.flat_map(|address| address.split(['/', ':']));
-    parts.any(|part| part.parse().is_ok_and(is_in_docker_network))
 }
 
 /// Parses `--mining-address`, if given.
