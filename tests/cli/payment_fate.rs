@@ -318,7 +318,9 @@ fn loser_of_two_machines_with_one_phrase_reports_the_loss() {
     run(&winner, "mine 2").ok();
     let _loser_node = join(&loser, (&winner, &winner_node));
     wait_until("the log reports the loss", || {
+        // The wallet has seen the confirmation only if it was loaded before the reorg.
         read(&loser, "test.log")
+            .replace("no longer confirmed: it is ", "")
             .contains("from you of 7 coins is lost, because another transaction, in block 2")
     });
     let history = json(&loser, "wallet history");

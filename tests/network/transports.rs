@@ -9,7 +9,7 @@ use quarry_node::wire::{Request, Response};
 use serde_json::json;
 use tempfile::TempDir;
 use test_support::harness::skipped;
-use test_support::node::{DataDir, Node, agree, spec, until};
+use test_support::node::{DataDir, LIMIT, Node, agree, holds_within, spec, until};
 
 use crate::mock_peer::{MockPeer, honest};
 
@@ -184,9 +184,13 @@ async fn peers_are_found_by_kademlia() {
         b.peers() == 2 && c.peers() == 2 && a.peers() == 3
     })
     .await;
-    let known = b.network.known_peers().await;
-    let ids: Vec<_> = known.iter().map(|peer| peer.peer_id.as_str()).collect();
-    assert!(ids.contains(&a.network.local_peer_id()) && ids.contains(&c.network.local_peer_id()));
+    // If c has dialled b, b learns its address only after the connection is made.
+    let knows_both = async || {
+        let known = b.network.known_peers().await;
+        let ids: Vec<_> = known.iter().map(|peer| peer.peer_id.as_str()).collect();
+        ids.contains(&a.network.local_peer_id()) && ids.contains(&c.network.local_peer_id())
+    };
+    assert!(holds_within(LIMIT, knows_both).await);
     assert_eq!(silent.peers(), 1);
     for node in [a, b, c, silent] {
         node.stop().await;
