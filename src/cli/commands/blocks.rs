@@ -319,11 +319,11 @@ pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
     let file = file.or_fail_to(format!("write {shown}"))?;
     let mut out = BufWriter::with_capacity(BUFFER, file);
     let bar = progress::blocks("Exporting", u64::from(height) + 1);
-    let mut parent = BlockHash::ZERO;
+    let (mut parent, magic) = (BlockHash::ZERO, context.spec.magic());
     let written = backend.each_raw_block(height, |raw| {
         parent = check_parent(raw, &parent)?;
         bar.inc(1);
-        write_record(&mut out, context.spec.magic(), raw).or_fail_to(format!("write {shown}"))
+        write_record(&mut out, magic, raw).or_fail_to(format!("write {shown}"))
     });
     bar.finish_and_clear();
     written?;

@@ -9,7 +9,7 @@ pub(crate) fn blocks(what: &'static str, total: u64) -> ProgressBar {
     bar(
         what,
         total,
-        "{prefix} {wide_bar:.cyan/blue} {pos}/{len} blocks  {per_sec}  {eta} left",
+        "{prefix} {wide_bar:.cyan/blue} {pos}/{len} blocks  {per_sec:0}  {eta} left",
     )
 }
 

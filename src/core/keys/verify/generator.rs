@@ -22,6 +22,9 @@ const MAGNITUDES: usize = 128;
 /// node that verifies only single transactions, as in a lab, never builds the table.
 const MIN_SCALARS: usize = 5;
 
+/// With more, the sums need megabytes of fresh memory; with fewer, their inversions dominate.
+const TWEAKS_AT_ONCE: usize = 125;
+
 /// Row i holds 1, 2, …, 128 times 256^i · G: 264 KiB in all.
 static TABLE: LazyLock<Vec<Affine>> = LazyLock::new(|| {
     let mut table = Vec::with_capacity(DIGITS * MAGNITUDES);
@@ -71,7 +74,10 @@ pub fn tweaked_key_hashes(key: &VerifyingKey, tweaks: &[[u8; 32]]) -> Option<Vec
         sum.add(&key);
         (!sum.is_infinity()).then_some(sum)
     };
-    let sums = multiples(&scalars).into_iter().map(add_key);
+    let sums = scalars
+        .chunks(TWEAKS_AT_ONCE)
+        .flat_map(multiples)
+        .map(add_key);
     let hash = |point: Affine| {
         let mut compressed = [2 + u8::from(point.y.is_odd()); 33];
         compressed[1..].copy_from_slice(&point.x.to_bytes());

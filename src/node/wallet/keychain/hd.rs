@@ -8,9 +8,11 @@
 use std::ops::Range;
 
 use bip32::{ChildNumber, Prefix, PublicKey as _, XPrv, XPub};
+use hmac::{Hmac, KeyInit, Mac};
 use quarry_core::keys::{PublicKey, SecretKey, tweaked_key_hashes};
 use quarry_core::primitives::PubkeyHash;
 use serde::{Deserialize, Serialize};
+use sha2::Sha512;
 use zeroize::Zeroizing;
 
 use crate::wallet::error::WalletError;
@@ -182,9 +184,13 @@ impl BranchPublic {
     /// Like [`Self::pubkey_hash`] for each of `indexes`, in a fraction of the time.
     pub(crate) fn pubkey_hashes(&self, indexes: Range<u32>) -> Option<Vec<PubkeyHash>> {
         let (parent, chain_code) = (self.0.public_key(), &self.0.attrs().chain_code);
+        // `derive_tweak` would hash the chain code again for each index.
+        let keyed = Hmac::<Sha512>::new_from_slice(chain_code).ok()?;
+        let keyed = keyed.chain_update(self.0.to_bytes());
         let tweak = |index| {
             let number = ChildNumber::new(index, false).ok()?;
-            Some(parent.derive_tweak(chain_code, number).ok()?.0)
+            let hash = keyed.clone().chain_update(number.to_bytes()).finalize();
+            hash.into_bytes().first_chunk().copied()
         };
         tweaked_key_hashes(parent, &indexes.map(tweak).collect::<Option<Vec<_>>>()?)
     }
