@@ -29,8 +29,6 @@ const UNLOCK_SECONDS: u64 = 60;
 /// Maximum number of unlock attempts per payment. A concurrent `send` may relock the wallet between
 /// our unlock and our payment.
 const UNLOCK_TRIES: u32 = 2;
-/// The reject reason of a transaction that conflicts with one in the mempool, as in Bitcoin Core.
-const FAILED_REPLACEMENT: &str = "insufficient fee";
 /// A node that takes longer for a query is loading the wallet.
 const SPINNER_DELAY: Duration = Duration::from_secs(1);
 
@@ -221,13 +219,6 @@ impl<'a> WalletClient<'a> {
                      before you try again ({error})",
                     self.context.wallet_command("wallet history")
                 )))
-            }
-            // A higher fee would replace the other transaction, which no wallet command intends.
-            Err(ClientError::Rpc(error)) if error.message.contains(FAILED_REPLACEMENT) => {
-                Err(CliError::failure(
-                    "the transaction was not sent, because another one has just spent the same \
-                     coins, perhaps from another copy of this wallet; run the command again",
-                ))
             }
             response => Ok(response),
         }

@@ -14,6 +14,7 @@ use quarry_node::rpc::results::{
     GetWalletBalance, ListPayments, PaymentEntry, PaymentState, SendFrom,
 };
 use quarry_node::rpc::{Client, code};
+use quarry_node::wallet::Wallet;
 use serde_json::{Value, json};
 
 use super::{balance, download};
@@ -47,12 +48,12 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     let from = args.from.as_ref().map(|it| context.address("--from", it));
     let from = from.transpose()?;
     let to = context.address("--to", &args.to)?;
-    let keys = wallet_access::open(context)?;
-    wallet_access::check_owned(context, &keys, "--from", from)?;
+    wallet_access::check_exists(context)?;
     // This comes before the prompt for a passphrase, and a long first load can still be interrupted.
-    let (mut wallet, funds) = prepare(context, args, from).map_err(|error| {
+    let (mut wallet, funds) = prepare(context, args, from).or_else(|error| {
+        check_file(context, from)?;
         let by = args.id.as_ref().map_or("", |_| " by this attempt");
-        error.map_message(|text| format!("nothing was sent{by}: {text}"))
+        Err(error.map_message(|text| format!("nothing was sent{by}: {text}")))
     })?;
     // A payment with the same ID may have taken the funds.
     if args.id.is_none() && funds.available.0 < args.amount {
@@ -61,7 +62,6 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
             &shortfall(context, &wallet, args.amount, from, &funds)?,
         );
     }
-    keys.check_private_keys().or_fail()?;
     let interrupts = Interrupts::install()?;
     let paid = pay(context, &mut wallet, &interrupts, args, (from, to));
     let shown = paid.and_then(|mut receipt| {
@@ -81,6 +81,13 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     shown
 }
 
+/// Looks for the cause of a failure in the wallet's files. Parsing them costs more than a payment.
+fn check_file(context: &Context, from: Option<Address>) -> CliResult<Wallet> {
+    let keys = wallet_access::open(context)?;
+    wallet_access::check_owned(context, &keys, "--from", from)?;
+    Ok(keys)
+}
+
 /// Loads the wallet, waits for the chain, and returns what `from` can pay with.
 fn prepare<'a>(
     context: &'a Context,
@@ -96,6 +103,11 @@ fn prepare<'a>(
         )));
     }
     wallet.load()?;
+    if let Some(address) = from
+        && wallet.query::<Value>("getaddressinfo", json!([address.to_string()]))?["ismine"] != true
+    {
+        check_file(context, from)?;
+    }
     if keyed_payment(&wallet, args)?.is_none() {
         download::wait(context, &wallet)?;
     }
@@ -151,6 +163,7 @@ fn pay(
                 };
                 return show(context, &receipt, Err(error)).map(|()| receipt);
             }
+            check_file(context, from)?.check_private_keys().or_fail()?;
             return Err(error);
         }
         sent => sent.map_err(|error| wallet.failure(error))?,

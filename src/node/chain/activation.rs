@@ -218,6 +218,7 @@ impl Engine {
             put_pending(&mut batch, &self.shared.block_index(), pending);
             // No fsync: a side-branch block can be downloaded again.
             self.shared.store.commit(batch, Durability::Buffered)?;
+            self.shared.side_commits.fetch_add(1, Ordering::Release);
         }
         // The last batch skipped its fsync if another batch was expected to follow.
         if change.requires_sync() {
@@ -296,9 +297,13 @@ impl Engine {
         self.shared.store.commit(step.update.batch, durability)?;
         // Update the block index immediately: until then, it disagrees with the database.
         let connected = &route.connect[..step.connected];
-        self.shared
-            .block_index_mut()
-            .set_active(step.base_height, connected);
+        let mut block_index = self.shared.block_index_mut();
+        block_index.set_active(step.base_height, connected);
+        let is_better = block_index.tip().1.chainwork > self.shared.view().tip.chainwork;
+        if is_better || step.tip == route.target {
+            self.shared.publish_view(&block_index);
+        }
+        drop(block_index);
         // At the tip, the cache is not worth its memory.
         if change.expects_more {
             self.coins.apply(&step.update.diff);
@@ -351,6 +356,10 @@ impl Engine {
             return Ok(());
         };
         let shared = &self.shared;
+        // An invalid block or a shutdown has ended the change early.
+        if shared.view().tip.hash != self.stats.tip {
+            shared.publish_view(&shared.block_index());
+        }
         let (fork, disconnected_hashes, connected_hashes) =
             shared.block_index().path_from(&old_tip, lowest);
         let block = |hash: &BlockHash| match change.cached_blocks.get(hash) {

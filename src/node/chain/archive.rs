@@ -94,7 +94,7 @@ fn active_hash(store: &Store, height: u32) -> Result<BlockHash, StorageError> {
     hash.ok_or_else(|| no_block_at("heights", height))
 }
 
-fn no_block_at(column: &'static str, height: u32) -> StorageError {
+pub(super) fn no_block_at(column: &'static str, height: u32) -> StorageError {
     StorageError::Damaged {
         column,
         key: hex::encode(height.to_be_bytes()),

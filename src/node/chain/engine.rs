@@ -16,6 +16,7 @@ use super::prepared::PreparedBlock;
 use super::script_pool::ScriptPool;
 use super::state::{SharedState, check_known_header};
 use super::verify::startup;
+use super::view::View;
 use crate::events::{BlockSeen, ChainEvent, EventLog};
 use crate::storage::{BodyState, Durability, HeaderRecord, StorageError, Store};
 
@@ -117,11 +118,13 @@ impl Engine {
             ChainError::Damaged(format!("header {hash} does not connect to its parent"))
         })?;
         let shared = Arc::new(SharedState {
+            view: View::new(&store, &block_index).into(),
             block_index: RwLock::new(block_index),
             signatures: Arc::default(),
             scripts: ScriptPool::start().map_err(ChainError::Thread)?,
             is_shutting_down: AtomicBool::new(false),
             manual_validity_changes: AtomicU64::new(0),
+            side_commits: AtomicU64::new(0),
             spec,
             store,
             events,
@@ -147,6 +150,7 @@ impl Engine {
             // Side branches that were loaded for a change need not wait for the next batch.
             engine.shared.block_index_mut().evict(engine.archived)?;
         }
+        engine.shared.publish_view(&engine.shared.block_index());
         Ok(engine)
     }
 

@@ -367,6 +367,7 @@ fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result
         );
     }
     block_index.set_active(engine.stats.height, &hashes);
+    shared.publish_view(&block_index);
     engine.stats = stats;
     shared.events.publish_connected(blocks.iter().map(|staged| {
         let seen = staged.block.seen(staged.record.height);

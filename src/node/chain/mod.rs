@@ -18,7 +18,7 @@
 //! | `prepared` | decoding and context-free checks off the chain thread |
 //! | `proposal` | BIP23 block proposals |
 //! | `writer`, `handle` | the chain thread and its commands |
-//! | `reader` | concurrent queries |
+//! | `reader`, `view` | concurrent queries, and their consistency |
 //! | `clock` | the time source |
 //! | `verify` | detection of database corruption |
 //! | `reindex` | rebuilding the database from stored blocks |
@@ -44,6 +44,7 @@ mod script_queue;
 mod signature_cache;
 mod state;
 mod verify;
+mod view;
 mod writer;
 
 #[cfg(test)]

@@ -93,27 +93,18 @@ impl SharedState {
         self.connect_proposal(&checked, &context, &coins)
     }
 
-    /// Reads the coins that a block spends. Fails unless the UTXO set is at `tip` throughout.
+    /// Reads the coins that a block spends. Fails unless the UTXO set is at `tip`.
     fn coins_of_tip(
         &self,
         block: &CheckedBlock,
         tip: &BlockHash,
     ) -> Result<HashMap<OutPoint, Coin>, ProposalError> {
-        let is_stored_tip = || -> Result<bool, StorageError> {
-            let stats = self.store.coin_stats()?;
-            Ok(stats.is_some_and(|stats| stats.tip == *tip))
-        };
-        let counts = self.block_index().change_counts();
-        if !is_stored_tip()? {
+        let view = self.view();
+        if view.tip.hash != *tip {
             return Err(ProposalError::NotOnTip);
         }
         let outpoints: Vec<OutPoint> = block.spent_outpoints().collect();
-        let coins = self.store.coins(&outpoints)?;
-        // Coins and statistics are committed atomically, so an unchanged tip means a consistent
-        // read. The counters catch a reorg away from the tip and back.
-        if !is_stored_tip()? || self.block_index().change_counts() != counts {
-            return Err(ProposalError::NotOnTip);
-        }
+        let coins = view.snapshot.coins(&outpoints)?;
         let found = outpoints.into_iter().zip(coins);
         Ok(found
             .filter_map(|(outpoint, coin)| Some((outpoint, coin?)))

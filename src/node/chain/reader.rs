@@ -4,21 +4,24 @@
 //! unknown hash a check of its Bloom filters. Methods that return a [`StorageError`] can read much
 //! more, so async callers must use `spawn_blocking`.
 
+use std::collections::HashSet;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use itertools::Itertools;
+use itertools::{Either, Itertools};
 use quarry_core::consensus::{ChainSpec, HeaderChain, ParentContext};
 use quarry_core::primitives::{
     Block, BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, Decode, HEADER_LEN, OutPoint,
     PubkeyHash, Transaction, Txid, Work,
 };
 
-use super::block_index::ChainTip;
+use super::archive::no_block_at;
+use super::block_index::{BlockIndex, ChainTip};
 use super::error::SubmitError;
 use super::state::SharedState;
+use super::view::View;
 use crate::storage::{BodyState, HistoryEntry, StorageError, Store, StoredBlock};
 
 /// Number of consecutive hashes at the start of a block locator, before the step size doubles.
@@ -40,6 +43,19 @@ pub struct Tip {
     pub chainwork: Work,
     /// Median time past: the median timestamp of this block and its ten predecessors.
     pub median_time_past: u32,
+}
+
+impl Tip {
+    pub(super) fn of(block_index: &BlockIndex) -> Self {
+        let (hash, record) = block_index.tip();
+        Self {
+            hash,
+            height: record.height,
+            header: record.header,
+            chainwork: record.chainwork,
+            median_time_past: block_index.median_time_past(&hash),
+        }
+    }
 }
 
 /// A block index entry.
@@ -84,12 +100,23 @@ pub type AllCoins<'a> = Box<dyn Iterator<Item = Result<(OutPoint, Coin), Storage
 /// A cloneable, read-only view of the chain.
 #[derive(Clone)]
 pub struct ChainReader {
+    /// `None` for a reader that follows the tip.
+    view: Option<Arc<View>>,
     shared: Arc<SharedState>,
 }
 
 impl ChainReader {
     pub(super) const fn new(shared: Arc<SharedState>) -> Self {
-        Self { shared }
+        Self { view: None, shared }
+    }
+
+    /// Returns a reader whose active chain, coins, address histories, transactions and undo data stay
+    /// at the current tip. Hold it for one query, because the database keeps that state meanwhile.
+    pub(crate) fn view(&self) -> Self {
+        Self {
+            view: Some(self.view.clone().unwrap_or_else(|| self.shared.view())),
+            shared: Arc::clone(&self.shared),
+        }
     }
 
     pub(super) const fn shared(&self) -> &Arc<SharedState> {
@@ -100,6 +127,18 @@ impl ChainReader {
         &self.shared.store
     }
 
+    /// The store for all that depends on the tip. Headers and bodies do not.
+    fn chainstate(&self) -> &Store {
+        self.view.as_ref().map_or(self.store(), |it| &it.snapshot)
+    }
+
+    fn active_at(&self, block_index: &BlockIndex, height: u32) -> Option<BlockHash> {
+        match &self.view {
+            Some(view) => view.hash_at(&self.shared.store, block_index, height),
+            None => block_index.active_at(height),
+        }
+    }
+
     /// The network's parameters.
     pub fn spec(&self) -> &Arc<ChainSpec> {
         &self.shared.spec
@@ -107,14 +146,9 @@ impl ChainReader {
 
     /// The tip of the active chain.
     pub fn tip(&self) -> Tip {
-        let block_index = self.shared.block_index();
-        let (hash, record) = block_index.tip();
-        Tip {
-            hash,
-            height: record.height,
-            header: record.header,
-            chainwork: record.chainwork,
-            median_time_past: block_index.median_time_past(&hash),
+        match &self.view {
+            Some(view) => view.tip,
+            None => Tip::of(&self.shared.block_index()),
         }
     }
 
@@ -143,9 +177,25 @@ impl ChainReader {
         self.shared.manual_validity_changes.load(Ordering::Acquire)
     }
 
+    /// A number that grows whenever a side branch gains a stored block.
+    pub(crate) fn side_changes(&self) -> u64 {
+        self.rollback_count() + self.shared.side_commits.load(Ordering::Acquire)
+    }
+
     /// Looks up a header in the block index.
     pub fn header_info(&self, hash: &BlockHash) -> Option<HeaderInfo> {
-        self.shared.block_index().describe(hash)
+        let block_index = self.shared.block_index();
+        let mut info = block_index.describe(hash)?;
+        match &self.view {
+            Some(view) if view.is_prefix_of(&block_index) => {
+                info.in_active_chain &= info.height <= view.tip.height;
+            }
+            Some(_) => {
+                info.in_active_chain = self.active_at(&block_index, info.height) == Some(*hash)
+            }
+            None => {}
+        }
+        Some(info)
     }
 
     /// Iterates over the heights and hashes of the headers outside the active chain, lowest first.
@@ -183,7 +233,7 @@ impl ChainReader {
 
     /// The hash of the active chain's block at a height.
     pub fn hash_at(&self, height: u32) -> Option<BlockHash> {
-        self.shared.block_index().active_at(height)
+        self.active_at(&self.shared.block_index(), height)
     }
 
     /// Reads the height, hash and timestamp of the active chain's blocks at `heights`, which must
@@ -216,8 +266,7 @@ impl ChainReader {
     /// Median time past of the active chain's block at `height`, or 0 above the tip.
     pub fn median_time_at(&self, height: u32) -> u32 {
         let block_index = self.shared.block_index();
-        block_index
-            .active_at(height)
+        self.active_at(&block_index, height)
             .map_or(0, |hash| block_index.median_time_past(&hash))
     }
 
@@ -225,16 +274,16 @@ impl ChainReader {
     /// the tip.
     pub fn transactions_up_to(&self, height: u32) -> u64 {
         let block_index = self.shared.block_index();
-        block_index
-            .active_at(height)
+        self.active_at(&block_index, height)
             .map_or(0, |hash| block_index.transactions_up_to(&hash))
     }
 
     /// The context for validating a child of the tip.
     pub fn parent_context(&self) -> ParentContext {
-        let block_index = self.shared.block_index();
-        block_index
-            .parent_context(&block_index.tip().0)
+        let tip = self.tip().hash;
+        self.shared
+            .block_index()
+            .parent_context(&tip)
             .expect("the tip is in the block index")
     }
 
@@ -276,14 +325,14 @@ impl ChainReader {
         stop: &BlockHash,
         max: usize,
     ) -> Vec<BlockHeader> {
-        let block_index = self.shared.block_index();
-        let shared = locator.iter().find(|hash| block_index.is_active(hash));
-        let start = shared
-            .and_then(|hash| block_index.get(hash))
-            .map_or(1, |record| record.height + 1);
+        let (view, base) = (self.view(), self.shared.block_index().base());
+        let mut known = locator.iter().filter_map(|hash| view.header_info(hash));
+        let start = known
+            .find(|it| it.in_active_chain)
+            .map_or(1, |it| it.height + 1);
         let (mut headers, mut bytes) = (Vec::new(), 0);
-        let mut scanned = self
-            .old_blocks(start..block_index.base())
+        let mut scanned = view
+            .old_blocks(start..base)
             .map_while(|block| {
                 bytes += block.body.len();
                 let header = BlockHeader::from_bytes(block.body.get(..HEADER_LEN)?).ok()?;
@@ -292,7 +341,8 @@ impl ChainReader {
             .fuse();
         for height in (start..).take(max) {
             let look_up = || {
-                let hash = block_index.active_at(height)?;
+                let block_index = self.shared.block_index();
+                let hash = view.active_at(&block_index, height)?;
                 Some((hash, block_index.get(&hash)?.header))
             };
             let Some((hash, header)) = scanned.next().or_else(look_up) else {
@@ -315,14 +365,50 @@ impl ChainReader {
     }
 
     fn old_blocks(&self, heights: Range<u32>) -> impl Iterator<Item = StoredBlock> {
-        let blocks = (!heights.is_empty()).then(|| self.store().active_blocks(heights));
+        let blocks = (!heights.is_empty()).then(|| self.chainstate().active_blocks(heights));
         blocks.into_iter().flatten().map_while(Result::ok)
+    }
+
+    /// Iterates over the blocks of the active chain at `heights`, which must ascend and exist.
+    pub(crate) fn blocks_at(
+        &self,
+        heights: &[u32],
+    ) -> impl Iterator<Item = Result<(BlockHash, u32, Block), StorageError>> {
+        /// Stepping over more blocks than this costs more than a lookup, as does the seek for a
+        /// run that has no more blocks.
+        const FEW: u32 = 4;
+        let runs = heights.chunk_by(|low, high| high - low <= FEW);
+        runs.flat_map(move |run| {
+            if run.len() <= FEW as usize {
+                return Either::Left(run.iter().map(|height| self.active_block(*height)));
+            }
+            let range = run[0]..run[run.len() - 1] + 1;
+            let mut stored = range.clone().zip(self.chainstate().active_blocks(range));
+            Either::Right(run.iter().map(move |height| {
+                let found = stored.find(|it| it.0 == *height).and_then(|it| it.1.ok());
+                match found.map(|it| (it.hash, Block::from_bytes(&it.body))) {
+                    Some((hash, Ok(block))) => Ok((hash, *height, block)),
+                    // The lookup reports the cause.
+                    _ => self.active_block(*height),
+                }
+            }))
+        })
+    }
+
+    fn active_block(&self, height: u32) -> Result<(BlockHash, u32, Block), StorageError> {
+        let hash = self
+            .hash_at(height)
+            .ok_or_else(|| no_block_at("heights", height))?;
+        let block = self
+            .block_at(&hash, height)?
+            .ok_or_else(|| no_block_at("bodies", height))?;
+        Ok((hash, height, block))
     }
 
     /// Iterates over the serialized blocks of the active chain, from the genesis block.
     #[doc(hidden)]
     pub fn each_raw_block(&self) -> impl Iterator<Item = Result<Vec<u8>, StorageError>> {
-        self.store()
+        self.chainstate()
             .active_blocks(0..u32::MAX)
             .map_ok(|block| block.body)
     }
@@ -385,7 +471,7 @@ impl ChainReader {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn undo(&self, hash: &BlockHash) -> Result<Option<BlockUndo>, StorageError> {
-        self.store().undo(hash)
+        self.chainstate().undo(hash)
     }
 
     /// Looks up UTXOs in one batched read. The results are in the order of `outpoints`.
@@ -393,7 +479,7 @@ impl ChainReader {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn coins(&self, outpoints: &[OutPoint]) -> Result<Vec<Option<Coin>>, StorageError> {
-        self.store().coins(outpoints)
+        self.chainstate().coins(outpoints)
     }
 
     /// Reads the UTXOs of an address.
@@ -401,7 +487,7 @@ impl ChainReader {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn address_coins(&self, hash: &PubkeyHash) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
-        self.store().address_coins(hash)
+        self.chainstate().address_coins(hash)
     }
 
     /// Reads the confirmed transactions of an address from height `from` on, oldest first, as
@@ -414,7 +500,7 @@ impl ChainReader {
         hash: &PubkeyHash,
         from: u32,
     ) -> Result<Vec<HistoryEntry>, StorageError> {
-        self.store().history_since(hash, from, usize::MAX)
+        self.chainstate().history_since(hash, from, usize::MAX)
     }
 
     /// Like [`Self::address_history`], in constant memory.
@@ -423,12 +509,12 @@ impl ChainReader {
         hash: &PubkeyHash,
         from: u32,
     ) -> impl Iterator<Item = Result<HistoryEntry, StorageError>> {
-        self.store().each_history_since(hash, from)
+        self.chainstate().each_history_since(hash, from)
     }
 
     /// Returns a fast predicate that is false only for addresses that have no history now.
     pub(crate) fn history_filter(&self) -> impl FnMut(&PubkeyHash) -> bool {
-        self.store().history_filter()
+        self.chainstate().history_filter()
     }
 
     /// Like [`Self::address_coins`], in constant memory.
@@ -437,7 +523,7 @@ impl ChainReader {
         &self,
         hash: &PubkeyHash,
     ) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
-        self.store().each_address_coin(hash)
+        self.chainstate().each_address_coin(hash)
     }
 
     /// Whether any confirmed transaction pays to or spends from an address.
@@ -445,7 +531,7 @@ impl ChainReader {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn has_history(&self, hash: &PubkeyHash) -> Result<bool, StorageError> {
-        Ok(!self.store().history_since(hash, 0, 1)?.is_empty())
+        Ok(!self.chainstate().history_since(hash, 0, 1)?.is_empty())
     }
 
     /// Reads a page of an address's history, newest first: up to `count` transactions before the
@@ -459,7 +545,7 @@ impl ChainReader {
         before: Option<(u32, u32)>,
         count: usize,
     ) -> Result<Vec<HistoryEntry>, StorageError> {
-        self.store().history_before(hash, before, count)
+        self.chainstate().history_before(hash, before, count)
     }
 
     /// Counts the transactions in an address's history by scanning all of them.
@@ -467,7 +553,7 @@ impl ChainReader {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
-        self.store().history_len(hash)
+        self.chainstate().history_len(hash)
     }
 
     /// Returns the number of an address's UTXOs and their total in satoshis. Scans them in constant
@@ -476,7 +562,7 @@ impl ChainReader {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn address_sum(&self, hash: &PubkeyHash) -> Result<(usize, u128), StorageError> {
-        let mut coins = self.store().each_address_coin(hash);
+        let mut coins = self.chainstate().each_address_coin(hash);
         coins.try_fold((0, 0), |(count, sum), coin| {
             let (_, coin) = coin?;
             Ok((count + 1, sum + u128::from(coin.value.units())))
@@ -488,7 +574,7 @@ impl ChainReader {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn transaction(&self, txid: &Txid) -> Result<Option<TxLocation>, StorageError> {
-        let Some(record) = self.store().transaction(txid)? else {
+        let Some(record) = self.chainstate().transaction(txid)? else {
             return Ok(None);
         };
         let Some(tx) = self
@@ -508,15 +594,12 @@ impl ChainReader {
         }))
     }
 
-    /// Finds the confirmed transaction that spends an output, with the hash of its block.
+    /// Finds the confirmed transaction that spends an output.
+    /// Call this on a [view](Self::view).
     ///
-    /// The spender is in the history of the output's address. An unspent or unknown output costs
-    /// no block read. A spent one costs the block that created it, and each block up to the
-    /// spender's in which a transaction other than the coinbase uses the address.
-    pub(crate) fn spender(
-        &self,
-        outpoint: &OutPoint,
-    ) -> Result<Option<(Transaction, BlockHash)>, StorageError> {
+    /// The spender is in the history of the output's address, which is searched from both ends. An
+    /// unspent or unknown output costs no block read.
+    pub(crate) fn spender(&self, outpoint: &OutPoint) -> Result<Option<TxLocation>, StorageError> {
         if self.coins(&[*outpoint])?.iter().any(Option::is_some) {
             return Ok(None);
         }
@@ -531,20 +614,25 @@ impl ChainReader {
             let mut inputs = tx.inputs.iter();
             inputs.any(|input| input.previous_output == *outpoint)
         };
-        let mut searched_height = None;
-        for entry in self.store().each_history_since(&owner, funding.height) {
-            let (height, index, txid) = entry?;
-            if index == 0 || searched_height.replace(height) == Some(height) {
+        let newest = self.chainstate().each_history_before(&owner, None);
+        let mut searched = HashSet::new();
+        for entry in self
+            .each_history_since(&owner, funding.height)
+            .interleave_shortest(newest)
+        {
+            let (height, index, _) = entry?;
+            // A miner's address has a coinbase, which spends nothing, in millions of blocks.
+            if index == 0 || !searched.insert(height) {
                 continue;
             }
-            // The transaction index is written together with the history, but the block index is
-            // updated afterwards. The record is missing if a reorg has just removed it.
-            let Some(record) = self.store().transaction(&txid)? else {
-                continue;
-            };
-            let block = self.block(&record.block)?;
-            if let Some(tx) = block.and_then(|block| block.transactions.into_iter().find(spends)) {
-                return Ok(Some((tx, record.block)));
+            let (hash, _, block) = self.active_block(height)?;
+            if let Some((index, tx)) = (0..).zip(block.transactions).find(|it| spends(&it.1)) {
+                return Ok(Some(TxLocation {
+                    tx,
+                    block: hash,
+                    height,
+                    index,
+                }));
             }
         }
         Ok(None)
@@ -556,22 +644,18 @@ impl ChainReader {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn all_coins(&self) -> Result<(CoinStats, AllCoins<'_>), StorageError> {
-        loop {
-            // A RocksDB iterator sees the state at its creation. Compare sequence numbers rather
-            // than statistics, which would miss a reorg away from the tip and back.
-            let store = self.store();
-            let before = store.sequence();
-            let stats = self.coin_stats()?;
-            let coins = store.all_coins();
-            if store.sequence() == before {
-                return Ok((stats, Box::new(coins)));
-            }
-        }
+        let snapshot = self.chainstate().snapshot();
+        let stats = snapshot.coin_stats()?.unwrap_or(CoinStats::EMPTY);
+        Ok((stats, Box::new(self.store().coins_of(snapshot))))
     }
 
-    /// Writes a consistent copy of the database to `dir`, which must not exist.
-    pub(crate) fn checkpoint(&self, dir: &Path) -> Result<(), StorageError> {
-        self.store().checkpoint(dir)
+    /// Writes a consistent copy of the database to `dir`, which must not exist. Returns the
+    /// statistics of the copy, which name its tip.
+    pub(crate) fn checkpoint(&self, dir: &Path) -> Result<CoinStats, StorageError> {
+        self.store().checkpoint(dir)?;
+        Ok(Store::open_read_only(dir)?
+            .coin_stats()?
+            .unwrap_or(CoinStats::EMPTY))
     }
 
     /// Bytes used by RocksDB's memtables and block cache. Does not touch the disk.
@@ -584,6 +668,6 @@ impl ChainReader {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn coin_stats(&self) -> Result<CoinStats, StorageError> {
-        Ok(self.store().coin_stats()?.unwrap_or(CoinStats::EMPTY))
+        Ok(self.chainstate().coin_stats()?.unwrap_or(CoinStats::EMPTY))
     }
 }

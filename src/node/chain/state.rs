@@ -2,19 +2,21 @@
 //! block index.
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use quarry_core::consensus::{
     ChainSpec, CheckedBlock, ParentContext, RuleError, check_block_contextual,
     check_header_context_free, check_header_contextual, required_bits,
 };
 use quarry_core::primitives::{BlockHash, BlockHeader, Work};
+use quarry_core::util::sync::lock;
 
 use super::block_index::BlockIndex;
 use super::error::SubmitError;
 use super::prepared::PreparedBlock;
 use super::script_pool::ScriptPool;
 use super::signature_cache::SignatureCache;
+use super::view::View;
 use crate::events::EventLog;
 use crate::storage::{BodyState, HeaderRecord, Store};
 
@@ -23,6 +25,8 @@ pub(super) struct SharedState {
     pub spec: Arc<ChainSpec>,
     pub store: Arc<Store>,
     pub block_index: RwLock<BlockIndex>,
+    /// The tip, except that it stays behind while a large reorg passes through worse chains.
+    pub view: Mutex<Arc<View>>,
     pub events: EventLog,
     pub signatures: Arc<SignatureCache>,
     pub scripts: ScriptPool,
@@ -30,6 +34,8 @@ pub(super) struct SharedState {
     pub is_shutting_down: AtomicBool,
     /// See [`ChainReader::manual_validity_changes`](super::ChainReader::manual_validity_changes).
     pub manual_validity_changes: AtomicU64,
+    /// Counts the commits that have stored a block without connecting it.
+    pub side_commits: AtomicU64,
 }
 
 impl SharedState {
@@ -44,6 +50,18 @@ impl SharedState {
         self.block_index
             .write()
             .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn view(&self) -> Arc<View> {
+        Arc::clone(&lock(&self.view))
+    }
+
+    /// Moves the view to the tip. Call it with the write lock that has moved the tip, so that
+    /// a reader of either one also finds the other.
+    pub fn publish_view(&self, block_index: &BlockIndex) {
+        let new = View::new(&self.store, block_index);
+        // Releasing a snapshot takes RocksDB's mutex, for which readers must not wait.
+        let _old = std::mem::replace(&mut *lock(&self.view), new);
     }
 
     /// Validates a header without storing it, to decide whether its block may be relayed.

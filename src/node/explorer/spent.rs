@@ -46,8 +46,9 @@ fn outputs_of(
     if let Some(tx) = site.context.mempool.get_blocking(txid) {
         return Ok(tx.outputs.clone());
     }
-    let mined = match branch {
-        Some(branch) => branch.store.transaction(&txid)?.map(|found| found.tx),
+    let indexed = branch.map(|it| it.store.transaction(&txid)).transpose()?;
+    let mined = match indexed.flatten() {
+        Some(found) => Some(found.tx),
         None => site.reader().transaction(&txid)?.map(|found| found.tx),
     };
     let removed = || {

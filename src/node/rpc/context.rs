@@ -13,9 +13,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::server::active_calls::ActiveCalls;
 use crate::chain::{ChainHandle, ChainReader, Clock, SettableClock};
-use crate::mempool::MempoolHandle;
+use crate::mempool::{MempoolHandle, Pool};
 use crate::miner::{MinerHandle, StratumHandle};
 use crate::network::{NetworkHandle, has_had_peers};
+use crate::rpc::error::{RpcError, stopped};
 use crate::wallet_service::{WalletContext, WalletService};
 
 /// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
@@ -76,6 +77,19 @@ impl RpcContext {
     /// Read access to the chain.
     pub(crate) fn reader(&self) -> &ChainReader {
         self.chain.reader()
+    }
+
+    /// The chain at the current tip.
+    pub(crate) fn view(&self) -> ChainReader {
+        self.reader().view()
+    }
+
+    /// Queries the mempool, and returns the chain at the same tip.
+    pub(crate) fn mempool_and_view<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&Pool) -> T + Send + 'static,
+    ) -> Result<(T, ChainReader), RpcError> {
+        futures::executor::block_on(self.mempool.query_with_view(query)).ok_or_else(stopped)
     }
 
     /// The node's Unix time, which `setmocktime` can override.

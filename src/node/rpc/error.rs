@@ -319,10 +319,16 @@ impl From<wallet_service::Error> for RpcError {
             | Error::Rescanning
             | Error::ShuttingDown
             | Error::PrivateKeysDisabled
+            | Error::Conflict(_)
             | Error::Rejected(_) => code::WALLET_ERROR,
         };
         Self::new(code, message)
     }
+}
+
+/// The error of a query after the mempool has stopped.
+pub(crate) fn stopped() -> RpcError {
+    RpcError::new(code::MISC_ERROR, "the node is shutting down")
 }
 
 impl From<BumpError> for RpcError {

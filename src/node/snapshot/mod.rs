@@ -45,8 +45,6 @@ const SCRATCH: &str = ".scratch";
 const VERSION: u32 = 1;
 /// Maximum length of a snapshot's name.
 const MAX_NAME: usize = 64;
-/// Attempts to take a checkpoint during which no block arrives.
-const CHECKPOINT_TRIES: u32 = 20;
 
 /// A snapshot operation failed.
 #[derive(Debug, thiserror::Error)]
@@ -70,8 +68,6 @@ pub enum SnapshotError {
     NoClock(String),
     #[error("snapshot '{0}' is still being restored")]
     Restoring(String),
-    #[error("blocks arrive faster than a snapshot can be taken: pause mining and try again")]
-    ChainMoves,
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error(transparent)]
@@ -268,29 +264,21 @@ impl Snapshots {
             files::mirror(&self.network.join(file), &to.join(file))?;
         }
         let database = to.join(DATABASE);
-        for _ in 0..CHECKPOINT_TRIES {
-            let tip = chain.tip();
-            chain.checkpoint(&database)?;
-            if chain.tip().hash != tip.hash {
-                files::remove(&database)?;
-                continue;
-            }
-            let manifest = Manifest {
-                version: VERSION,
-                chain_id: chain.spec().chain_id().to_string(),
-                height: tip.height,
-                hash: tip.hash,
-                time: unix_now(),
-                mocktime: Some(mock_time),
-                database: files::sizes(&database)?,
-            };
-            let path = to.join(MANIFEST);
-            let text = serde_json::to_vec_pretty(&manifest).map_err(io::Error::from);
-            text.and_then(|text| write_atomic(&path, &text, Readers::AsUsual))
-                .map_err(at(&path))?;
-            return Ok(manifest);
-        }
-        Err(SnapshotError::ChainMoves)
+        let copied = chain.checkpoint(&database)?;
+        let manifest = Manifest {
+            version: VERSION,
+            chain_id: chain.spec().chain_id().to_string(),
+            height: copied.height,
+            hash: copied.tip,
+            time: unix_now(),
+            mocktime: Some(mock_time),
+            database: files::sizes(&database)?,
+        };
+        let path = to.join(MANIFEST);
+        let text = serde_json::to_vec_pretty(&manifest).map_err(io::Error::from);
+        text.and_then(|text| write_atomic(&path, &text, Readers::AsUsual))
+            .map_err(at(&path))?;
+        Ok(manifest)
     }
 
     /// Deletes a snapshot.

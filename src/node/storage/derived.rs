@@ -60,7 +60,7 @@ impl DerivedDb {
 
     /// Writes a batch atomically, without an fsync.
     pub fn commit(&self, batch: DerivedBatch) -> Result<(), StorageError> {
-        self.watched(self.db.write(batch.0).map_err(StorageError::from))
+        self.watched(self.db.write(batch.batch).map_err(StorageError::from))
     }
 
     /// Iterates over entries. `parse` gets the key, without its first byte, and the value.
@@ -125,15 +125,26 @@ impl DerivedDb {
 
 /// Changes that are written atomically.
 #[derive(Default)]
-pub(crate) struct DerivedBatch(WriteBatch);
+pub(crate) struct DerivedBatch {
+    batch: WriteBatch,
+    buffer: Vec<u8>,
+}
 
 impl DerivedBatch {
     pub(super) fn put(&mut self, key: &[u8], value: &[u8]) {
-        let checksum = checksum::suffix(NAME, key, value).unwrap_or_default();
-        self.0.put(key, [value, &checksum].concat());
+        self.put_with(key, |entry| entry.extend_from_slice(value));
+    }
+
+    /// Adds the value that `write` appends to an empty buffer.
+    pub(super) fn put_with(&mut self, key: &[u8], write: impl FnOnce(&mut Vec<u8>)) {
+        let entry = &mut self.buffer;
+        entry.clear();
+        write(entry);
+        entry.extend(checksum::suffix(NAME, key, entry).unwrap_or_default());
+        self.batch.put(key, entry);
     }
 
     pub(super) fn delete(&mut self, key: &[u8]) {
-        self.0.delete(key);
+        self.batch.delete(key);
     }
 }

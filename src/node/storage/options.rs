@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use quarry_core::util::caches;
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, LruCacheOptions, Options,
-    WriteBufferManager,
+    BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, DBRecoveryMode,
+    LruCacheOptions, Options, WriteBufferManager,
 };
 
 use super::keys::column;
@@ -44,6 +44,9 @@ const SMALL_ARENA_BLOCK_BYTES: usize = 32 << 10;
 /// the sorted keys of a batch. RocksDB keeps one position per key prefix, here the empty prefix.
 /// The `rocksdb` crate has no setter for this option.
 const INSERT_HINT: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.0";
+/// Once any snapshot has been released, RocksDB would rewrite each file of the last level, and so
+/// all blocks, only to reset their sequence numbers. This delay is the longest one.
+const NO_BOTTOMMOST_REWRITE: &str = "bottommost_file_compaction_delay=4294967295";
 /// RocksDB would reserve 22 MiB for the write-ahead log and the manifest of even an empty database.
 /// The `rocksdb` crate has no setter for this option either.
 const NO_PREALLOCATION: &str = "allow_fallocate=false";
@@ -150,8 +153,9 @@ pub(super) fn column_options(name: &str) -> Options {
     }
     // Parsing one option serializes all the others, so it is done once.
     static BASE: LazyLock<Options> = LazyLock::new(|| {
-        let parsed = Options::default().get_options_from_string(INSERT_HINT);
-        parsed.expect("RocksDB knows this option")
+        let text = format!("{INSERT_HINT};{NO_BOTTOMMOST_REWRITE}");
+        let parsed = Options::default().get_options_from_string(text);
+        parsed.expect("RocksDB knows these options")
     });
     let mut options = BASE.clone();
     options.set_compression_type(COMPRESSION);
@@ -179,15 +183,17 @@ pub(super) fn index_options() -> Options {
 
 /// Options for a wallet's index.
 pub(super) fn table_options() -> Options {
-    let mut options = index_options();
+    let mut options = index_options()
+        .get_options_from_string(INSERT_HINT)
+        .expect("RocksDB knows this option");
     options.set_write_buffer_size(WRITE_BUFFER_BYTES / 2);
     options.set_arena_block_size(caches::size(ARENA_BLOCK_BYTES, SMALL_ARENA_BLOCK_BYTES));
-    // Each compaction of level 0 rewrites the next level, so both have the same size.
+    // Keys by txid make each new file overlap all others, so leveled compaction would rewrite the
+    // whole index again and again.
+    options.set_compaction_style(DBCompactionStyle::Universal);
     options.set_level_zero_file_num_compaction_trigger(16);
-    options.set_max_bytes_for_level_base(8 * WRITE_BUFFER_BYTES as u64);
     // Coin selection would otherwise step over the deleted rows of every consolidation.
-    // A moved wallet deletes 11,000 adjacent rows per file as its rewards confirm. With a lower
-    // threshold, each of its flushes would cause a compaction.
+    // With a lower threshold, the rewards that a moved wallet confirms would cause more compactions.
     options.add_compact_on_deletion_collector_factory(20_000, 15_000, 0.0);
     options
 }
@@ -235,6 +241,22 @@ mod tests {
             settings.all(|line| line.ends_with("NoCompression")),
             "{log}"
         );
+    }
+
+    #[test]
+    fn released_snapshot_causes_no_compaction() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut options = column_options(column::BODIES);
+        options.create_if_missing(true);
+        options.set_disable_auto_compactions(true);
+        let db = rocksdb::DB::open(&options, &dir).unwrap();
+        for key in ["a", "b"] {
+            db.put(key, "block").unwrap();
+            db.flush().unwrap();
+            drop(db.snapshot());
+        }
+        let pending = db.property_int_value(rocksdb::properties::COMPACTION_PENDING);
+        assert_eq!(pending, Ok(Some(0)));
     }
 
     #[test]

@@ -77,6 +77,19 @@ pub(crate) enum Order {
     Descending,
 }
 
+impl Order {
+    /// Merges two sequences whose keys are in this order.
+    pub(crate) fn merge<K: Ord, V>(
+        self,
+        one: impl Iterator<Item = (K, V)>,
+        other: impl Iterator<Item = (K, V)>,
+    ) -> impl Iterator<Item = (K, V)> {
+        one.merge_by(other, move |one, other| {
+            (one.0 < other.0) == (self == Self::Ascending)
+        })
+    }
+}
+
 /// An ordered map with keys of `N` bytes. `TAG` is the prefix of its keys in the database, and must
 /// be an upper-case letter.
 #[derive(Debug, Clone)]
@@ -171,7 +184,9 @@ impl<const TAG: u8, const N: usize, V: Serialize> AnyTable for Table<TAG, N, V> 
     fn write(&self, batch: &mut DerivedBatch) {
         for (key, change) in &self.changes {
             match change {
-                Some(value) => batch.put(&tagged(TAG, key), &codec::encode(value)),
+                Some(value) => {
+                    batch.put_with(&tagged(TAG, key), |out| codec::encode_into(value, out))
+                }
                 None => batch.delete(&tagged(TAG, key)),
             }
         }

@@ -1,5 +1,6 @@
 //! Released items that the product does not use, and deprecated aliases for renamed ones.
 
+use std::collections::HashSet;
 use std::path::Path;
 
 use quarry_core::consensus::ChainSpec;
@@ -9,7 +10,7 @@ use quarry_core::primitives::{
     Amount, BlockHash, ChainId, OutPoint, PubkeyHash, Transaction, Txid,
 };
 
-use super::spend::tx_builder::sweep_amounts;
+use super::spend::tx_builder::{self, FeeTerms, sweep_amounts};
 use super::{
     AddressRanges, FeeRate, GAP_LIMIT, ListedCoin, Outgoing, Payee, Payment, PaymentError,
     PreparedTransaction, SignedTransaction, TxStatus, TxStore, Wallet, WalletCoin, WalletError,
@@ -285,4 +286,69 @@ pub fn prepare_all(
         lock_time,
         ..Payment::new(paid, fee_rate, PubkeyHash::ZERO, Vec::new())
     })
+}
+
+impl Wallet {
+    /// Selects coins, then builds and signs a transaction; see [`super::build_and_sign`].
+    ///
+    /// Locked coins and coins spent by recorded outgoing transactions are skipped, because a caller
+    /// without a running node cannot see the mempool. The wallet is not modified: the caller must
+    /// broadcast the transaction and keep the next payment from reusing its inputs.
+    ///
+    /// # Errors
+    /// Fails if the payment is invalid or cannot be funded, or if the wallet is locked.
+    pub fn pay(
+        &self,
+        spec: &ChainSpec,
+        payment: &Payment,
+    ) -> Result<SignedTransaction, PaymentError> {
+        let prepared = self.prepare_payment(spec, payment, FeeTerms::default())?;
+        tx_builder::sign_prepared(spec, prepared, |hash| self.secret_key_for(hash))
+    }
+
+    /// Like [`pay`](Self::pay), but does not sign, and so works while the wallet is locked.
+    #[doc(hidden)]
+    pub fn prepare_payment(
+        &self,
+        spec: &ChainSpec,
+        payment: &Payment,
+        terms: FeeTerms,
+    ) -> Result<PreparedTransaction, PaymentError> {
+        let free = Payment {
+            from: self.not_reserved(&spec.chain_id(), &payment.from),
+            ..payment.clone()
+        };
+        match tx_builder::prepare_with(&free, terms) {
+            Err(PaymentError::NotEnoughFunds { .. }) => {
+                tx_builder::prepare_with(payment, terms)?;
+                Err(PaymentError::Reserved)
+            }
+            other => other,
+        }
+    }
+
+    /// Returns the coins that are neither locked nor spent by an outgoing transaction that is still
+    /// pending: not abandoned, and not replaced by a later spend of one of its inputs.
+    pub(super) fn not_reserved(&self, chain: &ChainId, coins: &[WalletCoin]) -> Vec<WalletCoin> {
+        let locked: HashSet<OutPoint> = self.locked_coins(chain).collect();
+        let kept = |txid: &Txid| {
+            self.outgoing_payment(chain, txid)
+                .filter(|it| !it.abandoned)
+        };
+        let newest_spender = |point: &OutPoint| {
+            let spenders = self.outgoing_spenders(chain, point).iter();
+            spenders.rev().find(|txid| kept(txid).is_some())
+        };
+        let matches = |txid: &Txid| {
+            kept(txid).is_some_and(|sent| {
+                let mut inputs = sent.tx.inputs.iter();
+                inputs.all(|input| newest_spender(&input.previous_output) == Some(txid))
+            })
+        };
+        let is_free = |coin: &&WalletCoin| {
+            let spenders = self.outgoing_spenders(chain, &coin.outpoint);
+            !locked.contains(&coin.outpoint) && !spenders.iter().any(matches)
+        };
+        coins.iter().filter(is_free).copied().collect()
+    }
 }

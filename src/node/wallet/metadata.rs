@@ -12,7 +12,6 @@ use super::persist::io::WriteLock;
 use super::persist::journal::Journal;
 use super::persist::outgoing::Outgoing;
 use super::persist::payment_ids::{PaymentId, PaymentIds};
-use super::spend::coin_selection::WalletCoin;
 use super::tx_store::TxRecord;
 use super::wallet::Wallet;
 
@@ -65,31 +64,6 @@ impl Wallet {
     #[must_use]
     pub fn outgoing_spenders(&self, chain: &ChainId, point: &OutPoint) -> &[Txid] {
         self.journal.sent().spenders(chain, point)
-    }
-
-    /// Returns the coins that are neither locked nor spent by an outgoing transaction that is still
-    /// pending: not abandoned, and not replaced by a later spend of one of its inputs.
-    pub(super) fn not_reserved(&self, chain: &ChainId, coins: &[WalletCoin]) -> Vec<WalletCoin> {
-        let locked: HashSet<OutPoint> = self.locked_coins(chain).collect();
-        let kept = |txid: &Txid| {
-            self.outgoing_payment(chain, txid)
-                .filter(|it| !it.abandoned)
-        };
-        let newest_spender = |point: &OutPoint| {
-            let spenders = self.outgoing_spenders(chain, point).iter();
-            spenders.rev().find(|txid| kept(txid).is_some())
-        };
-        let matches = |txid: &Txid| {
-            kept(txid).is_some_and(|sent| {
-                let mut inputs = sent.tx.inputs.iter();
-                inputs.all(|input| newest_spender(&input.previous_output) == Some(txid))
-            })
-        };
-        let is_free = |coin: &&WalletCoin| {
-            let spenders = self.outgoing_spenders(chain, &coin.outpoint);
-            !locked.contains(&coin.outpoint) && !spenders.iter().any(matches)
-        };
-        coins.iter().filter(is_free).copied().collect()
     }
 
     /// Records outgoing transactions in the journal, either before broadcast or after they were

@@ -71,6 +71,6 @@ pub use spend::tx_builder::{
     ABSURD_FEE, ABSURD_FEE_SHARE, Payment, PreparedTransaction, SignedTransaction, prepare,
     sign_prepared, worth_spending,
 };
-pub(crate) use tx_store::{BlockConflict, MissingAncestor, TxRecord};
+pub(crate) use tx_store::{BlockConflict, Detail, MissingAncestor, Received, Total, TxRecord};
 pub use tx_store::{ListedCoin, Payee, TxStatus, TxStore, WalletBalances, WalletTx};
 pub use wallet::Wallet;

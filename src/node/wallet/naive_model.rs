@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quarry_core::primitives::{Amount, Block, OutPoint, PubkeyHash, Transaction, Txid, coins_of};
 
-use super::{TxStatus, TxStore, WalletBalances};
+use super::{Detail, Received, TxStatus, TxStore, WalletBalances};
 
 #[derive(Default)]
 pub(crate) struct NaiveWallet {
@@ -147,6 +147,7 @@ impl NaiveWallet {
             store.history().map(|tx| (tx.txid, tx.place)).collect();
         assert_eq!(found, statuses, "{context}");
         assert_eq!(store.newest_first().count(), statuses.len(), "{context}");
+        assert_totals_match_history(store, maturity, context);
         let mut spent = BTreeSet::new();
         for tx in store.history() {
             let points = inputs(&self.known[&tx.txid]);
@@ -199,5 +200,68 @@ impl NaiveWallet {
             },
             "{context}"
         );
+    }
+}
+
+/// Asserts that the stored totals equal sums over every transaction and coin.
+fn assert_totals_match_history(store: &TxStore, maturity: u32, context: &str) {
+    let history: Vec<_> = store.history().collect();
+    for (total, is_confirmed) in store.reward_totals().iter().zip([true, false]) {
+        let rewards = history
+            .iter()
+            .filter(|tx| tx.is_coinbase && tx.place.is_confirmed() == is_confirmed);
+        let units = rewards
+            .clone()
+            .flat_map(|tx| &tx.credits)
+            .map(|it| it.value.units());
+        assert_eq!(
+            (total.count, total.amount().units()),
+            (rewards.count(), units.sum()),
+            "{context}"
+        );
+    }
+    let payments: BTreeSet<_> = history
+        .iter()
+        .filter(|tx| !tx.is_coinbase)
+        .map(|tx| tx.txid)
+        .collect();
+    assert_eq!(
+        payments,
+        store.newest_payments().map(|tx| tx.txid).collect(),
+        "{context}"
+    );
+    let credits = || {
+        history
+            .iter()
+            .flat_map(|tx| tx.credits.iter().map(move |it| (tx, it)))
+    };
+    let mut trusted: BTreeMap<_, _> = credits().map(|(_, it)| (it.hash, 0)).collect();
+    for it in store
+        .unspent()
+        .filter(|it| it.is_trusted && !it.is_immature)
+    {
+        *trusted.entry(it.coin.pubkey_hash).or_default() += it.coin.value.units();
+    }
+    assert_eq!(store.trusted_by_address(), trusted, "{context}");
+    let addresses = trusted.into_keys().collect();
+    for (least, include_immature) in [(0, false), (1, true), (4, false)] {
+        let mut expected = BTreeMap::<_, Received>::new();
+        for (tx, credit) in
+            credits().filter(|it| it.0.place.is_confirmed() || it.0.place == TxStatus::Mempool)
+        {
+            let depth = store.confirmations(tx.place);
+            if depth >= least && (include_immature || !tx.is_coinbase || depth >= maturity.into()) {
+                let sum = expected.entry(credit.hash).or_default();
+                sum.units += u128::from(credit.value.units());
+                sum.confirmations = depth;
+                sum.txids.insert(tx.txid);
+            }
+        }
+        let found = |detail| store.received(&addresses, least, include_immature, detail);
+        assert_eq!(found(Detail::Txids), expected, "{context}");
+        expected.values_mut().for_each(|it| it.txids.clear());
+        assert_eq!(found(Detail::Confirmations), expected, "{context}");
+        let units = |all: BTreeMap<_, Received>| all.into_iter().map(|(hash, it)| (hash, it.units));
+        itertools::assert_equal(units(found(Detail::Units)), units(expected));
     }
 }

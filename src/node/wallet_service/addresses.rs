@@ -1,11 +1,11 @@
-//! Per-address views of a wallet: labels, common-ownership groups and received totals.
+//! Per-address views of a wallet: labels and common-ownership groups.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
-use quarry_core::primitives::{Amount, PubkeyHash, Txid};
+use quarry_core::primitives::{Amount, PubkeyHash};
 
 use super::loaded::OpenWallet;
-use crate::wallet::{TxStatus, Wallet, WalletTx};
+use crate::wallet::Wallet;
 
 /// The address book: each labelled or revealed receiving address, with its label (empty by default)
 /// and whether it belongs to the wallet.
@@ -51,28 +51,17 @@ pub(crate) fn groupings(open: &OpenWallet<'_>) -> Vec<Vec<(PubkeyHash, Amount)>>
         let owned = open.address(hash);
         owned.is_some_and(|owned| owned.is_change())
     };
-    for tx in open.tx_store.history() {
+    let unconfirmed = open.tx_store.unconfirmed_views().map(|(tx, _)| tx.clone());
+    for tx in open.tx_store.payments_since(0).chain(unconfirmed) {
         let spent = tx.debits.iter().map(|(_, coin)| coin.pubkey_hash);
         let first = spent.clone().next();
         let returned = tx.credits.iter().map(|credit| credit.hash);
-        for hash in spent.chain(returned.clone().filter(is_change)) {
+        for hash in spent.chain(returned.filter(is_change)) {
             groups.join(hash, first.unwrap_or(hash));
         }
-        for hash in returned {
-            groups.root(hash);
-        }
     }
-    let mut balances: HashMap<PubkeyHash, u64> = HashMap::new();
-    for coin in open.tx_store.unspent() {
-        if !coin.is_trusted || coin.is_immature {
-            continue;
-        }
-        *balances.entry(coin.coin.pubkey_hash).or_default() += coin.coin.value.units();
-    }
-    let all: BTreeSet<PubkeyHash> = groups.0.keys().copied().collect();
     let mut by_root: BTreeMap<PubkeyHash, Vec<(PubkeyHash, Amount)>> = BTreeMap::new();
-    for hash in all {
-        let units = balances.get(&hash).copied().unwrap_or(0);
+    for (hash, units) in open.tx_store.trusted_by_address() {
         let balance = Amount::from_units(units).unwrap_or(Amount::MAX);
         by_root
             .entry(groups.root(hash))
@@ -80,49 +69,4 @@ pub(crate) fn groupings(open: &OpenWallet<'_>) -> Vec<Vec<(PubkeyHash, Amount)>>
             .push((hash, balance));
     }
     by_root.into_values().collect()
-}
-
-/// The total that one address has received.
-#[derive(Default)]
-pub(crate) struct Received {
-    pub(crate) units: u64,
-    /// Confirmations of the most recent transaction.
-    pub(crate) confirmations: i64,
-    pub(crate) txids: BTreeSet<Txid>,
-}
-
-/// The total that each address received in confirmed and mempool transactions with at least
-/// `min_confirmations`. Only the addresses that `needs_txids` accepts get their transactions listed.
-pub(crate) fn received_totals(
-    open: &OpenWallet<'_>,
-    min_confirmations: i64,
-    include_immature: bool,
-    needs_txids: impl Fn(&PubkeyHash) -> bool,
-) -> BTreeMap<PubkeyHash, Received> {
-    let mut all: BTreeMap<PubkeyHash, Received> = BTreeMap::new();
-    let counts = |tx: &WalletTx| match tx.place {
-        TxStatus::Block { height, .. } => {
-            include_immature || !tx.is_coinbase || !open.tx_store.is_immature(height)
-        }
-        TxStatus::Mempool => true,
-        TxStatus::Sent | TxStatus::Abandoned | TxStatus::Conflicted { .. } => false,
-    };
-    for tx in open.tx_store.history().filter(|tx| counts(tx)) {
-        let confirmations = open.tx_store.confirmations(tx.place);
-        if confirmations < min_confirmations {
-            continue;
-        }
-        for credit in &tx.credits {
-            let sum = all.entry(credit.hash).or_insert_with(|| Received {
-                confirmations,
-                ..Received::default()
-            });
-            sum.confirmations = sum.confirmations.min(confirmations);
-            sum.units += credit.value.units();
-            if needs_txids(&credit.hash) {
-                sum.txids.insert(tx.txid);
-            }
-        }
-    }
-    all
 }

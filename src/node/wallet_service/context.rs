@@ -47,20 +47,10 @@ impl WalletContext {
     /// Whether an address appears in the chain or the mempool. Blocking. The mempool is queried
     /// first, so that a transaction mined in between is not missed.
     pub(super) fn is_used(&self, hash: &PubkeyHash) -> Result<bool, Error> {
-        Ok(self.is_in_mempool(hash) || self.is_in_chain(hash)?)
+        Ok(self.is_in_mempool(hash) || db_read(self.reader().has_history(hash))?)
     }
 
     pub(super) fn is_in_mempool(&self, hash: &PubkeyHash) -> bool {
         !self.mempool.address_delta_blocking(*hash).txids.is_empty()
-    }
-
-    pub(super) fn is_in_chain(&self, hash: &PubkeyHash) -> Result<bool, Error> {
-        db_read(self.reader().has_history(hash))
-    }
-
-    /// Whether an address appears in the chain at or below `height`.
-    pub(super) fn is_used_up_to(&self, hash: &PubkeyHash, height: u32) -> Result<bool, Error> {
-        let first = self.reader().each_history_since(hash, 0).next();
-        Ok(db_read(first.transpose())?.is_some_and(|(first, ..)| first <= height))
     }
 }

@@ -64,6 +64,11 @@ pub enum Error {
     PrivateKeysDisabled,
     #[error("the transaction was rejected: {} ({})", .0.reject_reason(), .0)]
     Rejected(RejectError),
+    /// A higher fee would replace the other transaction, which only a fee bump intends.
+    #[error(
+        "the transaction was rejected: {} ({}). Another one has just spent the same coins, perhaps from another copy of this wallet; nothing was sent, so try again with the same fee", .0.reject_reason(), .0
+    )]
+    Conflict(RejectError),
     #[error("the ID {id:?} belongs to the payment {txid}, which has another recipient or amount")]
     IdInUse { id: String, txid: Txid },
     #[error("the payment {txid} with the ID {id:?} is {state}; a new payment needs a new ID")]

@@ -1,6 +1,6 @@
 //! Saves the transaction store's records to the wallet's history, and restores them.
 
-use quarry_core::primitives::{Block, BlockHash, ChainId, PubkeyHash};
+use quarry_core::primitives::{Block, BlockHash, ChainId, PubkeyHash, Txid};
 use quarry_core::util::progress::ProgressLog;
 
 use super::context::WalletContext;
@@ -9,6 +9,66 @@ use super::index::Index;
 use super::rebroadcast::record_outgoing;
 use super::rescan::{check_shutdown, is_in_chain_of};
 use crate::wallet::{Outgoing, TxRecord, TxStatus, TxStore, Wallet, WalletTx};
+
+/// The rewards that a rescan saves as it reads their blocks, so that [`save`] need not read them again.
+pub(super) struct NewRewards {
+    /// Unset if the unread part of the history may have them already, or if it cannot be written.
+    is_enabled: bool,
+    found: Vec<(Txid, TxRecord)>,
+}
+
+impl NewRewards {
+    pub(super) fn start(
+        context: &WalletContext,
+        wallet: &Wallet,
+        index: &mut Index,
+    ) -> Result<Self, Error> {
+        if let Some(offset) = index.restored
+            && wallet
+                .history(context.spec().chain_id(), offset)?
+                .next()
+                .is_none()
+        {
+            index.restored = None;
+        }
+        Ok(Self {
+            is_enabled: index.restored.is_none(),
+            found: Vec::new(),
+        })
+    }
+
+    /// Takes the block that the store has just connected.
+    pub(super) fn add(&mut self, tx_store: &TxStore, mut block: Block) {
+        if self.is_enabled
+            && let Some(txid) = tx_store.unsaved_reward()
+        {
+            let record = TxRecord {
+                tx: block.transactions.swap_remove(0).into(),
+                seen: block.header.time.into(),
+                abandoned: false,
+                conflicts: Vec::new(),
+            };
+            self.found.push((txid, record));
+        }
+    }
+
+    /// Call this before each checkpoint. After a failure, [`save`] tries again and reports it.
+    pub(super) fn save(
+        &mut self,
+        context: &WalletContext,
+        wallet: &Wallet,
+        tx_store: &mut TxStore,
+    ) {
+        let (txids, records): (Vec<_>, Vec<_>) = self.found.drain(..).unzip();
+        self.is_enabled &= records.is_empty()
+            || wallet
+                .append_history(context.spec().chain_id(), &records)
+                .is_ok();
+        for txid in txids.iter().filter(|_| self.is_enabled) {
+            tx_store.mark_reward_saved(txid);
+        }
+    }
+}
 
 /// Adds the history and the journal to a store that has just scanned the chain. The journal comes
 /// last, because it is written first and may be ahead after a crash.

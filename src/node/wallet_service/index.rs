@@ -14,17 +14,18 @@ use quarry_core::util::log;
 use super::context::WalletContext;
 use super::error::Error;
 use super::rescan;
+use crate::chain::ChainReader;
 use crate::storage::{self, StorageError, TableDb, mentions_disk_failure, network_path};
 use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
 
 /// The directory of the indexes, within that of a network.
 pub(crate) const INDEX_DIRECTORY: &str = "wallet-index";
-const FORMAT_VERSION: u32 = 2;
+const FORMAT_VERSION: u32 = 3;
 
-/// Rows in memory at which a checkpoint is written: those of 2,000 rewards, or about 2 MiB. With
+/// Rows in memory at which a checkpoint is written: those of 3,000 rewards, or about 1 MiB. With
 /// more, a start would replay more blocks; with fewer, small wallets would each open a database.
 fn checkpoint_rows() -> usize {
-    crate::limit(12_000, 60)
+    crate::limit(6_000, 24)
 }
 
 /// The same for the rows that a start has replayed, which every later start would replay again.
@@ -72,11 +73,12 @@ impl Index {
         self.db.is_some()
     }
 
-    /// Returns the store of the last checkpoint, rewound to the active chain. Returns `None` if
+    /// Returns the store of the last checkpoint, rewound to the view's chain. Returns `None` if
     /// there is no checkpoint that is right for a wallet with the addresses `watched`.
     pub(super) fn resume(
         &mut self,
         context: &WalletContext,
+        view: &ChainReader,
         wallet: &Wallet,
         watched: impl Iterator<Item = PubkeyHash>,
     ) -> Result<Option<TxStore>, Error> {
@@ -84,7 +86,7 @@ impl Index {
             return Ok(None);
         }
         match TableDb::open(&self.dir, &self.identity) {
-            Ok(db) => match self.load(db, context, wallet, &watched.collect()) {
+            Ok(db) => match self.load(db, context, view, wallet, &watched.collect()) {
                 Ok(Some(store)) if self.check().is_ok() => return Ok(Some(store)),
                 Ok(_) | Err(Error::IndexUnreadable(_)) => *self = Self::new(context, wallet),
                 Err(error) => return Err(error),
@@ -105,6 +107,7 @@ impl Index {
         &mut self,
         db: TableDb,
         context: &WalletContext,
+        view: &ChainReader,
         wallet: &Wallet,
         watched: &HashSet<PubkeyHash>,
     ) -> Result<Option<TxStore>, Error> {
@@ -116,14 +119,14 @@ impl Index {
         (self.db, self.restored) = (Some(db), Some(mark.length));
         if wallet.history_file().mark(mark.length)? != mark
             || !store.used_addresses().is_subset(watched)
-            || !self.rewind(context, wallet, &mut store)?
+            || !self.rewind(context, view, wallet, &mut store)?
         {
             return Ok(None);
         }
         // An address that was added after the checkpoint may have older transactions.
-        let mut may_be_used = context.reader().history_filter();
+        let mut may_be_used = view.history_filter();
         for hash in watched.difference(&store.used_addresses()) {
-            if may_be_used(hash) && context.is_used_up_to(hash, store.tip().1)? {
+            if may_be_used(hash) && rescan::is_used_up_to(view, hash, store.tip().1)? {
                 return Ok(None);
             }
         }
@@ -134,12 +137,13 @@ impl Index {
     pub(super) fn rewind(
         &mut self,
         context: &WalletContext,
+        view: &ChainReader,
         wallet: &Wallet,
         store: &mut TxStore,
     ) -> Result<bool, Error> {
         let before = store.tip();
         let mut checkpoint = |store: &mut TxStore| self.checkpoint_if_due(wallet, store);
-        let is_active = rescan::rewind(context, store, &mut checkpoint)?;
+        let is_active = rescan::rewind(context, view, store, &mut checkpoint)?;
         self.is_stale |= self.is_open() && store.tip() != before;
         Ok(is_active)
     }

@@ -292,6 +292,12 @@ impl LoadedWallet {
         synced.is_ok()
     }
 
+    /// Whether the wallet's file can be opened, or another call is using it.
+    pub(super) fn is_usable(&self) -> bool {
+        let state = self.inner.state.try_lock().ok();
+        state.is_none_or(|mut state| state.open(&self.inner.path).is_ok())
+    }
+
     /// Waits a second at most until no other call uses the wallet.
     pub(super) fn becomes_idle(&self) -> bool {
         (0..IDLE_POLLS).any(|_| {
@@ -304,12 +310,11 @@ impl LoadedWallet {
     }
 
     /// Whether a new mempool transaction certainly does not concern this wallet. Never blocks.
-    pub(super) fn ignores(&self, coin_type: u32, tx: &Transaction) -> bool {
+    pub(super) fn ignores(&self, tx: &Transaction) -> bool {
         self.inner.state.try_lock().is_ok_and(|state| {
             let synced = state.sync_state.as_ref().zip(state.wallet.as_ref());
             state.is_unloaded
-                || synced
-                    .is_some_and(|(sync_state, wallet)| sync_state.ignores(wallet, coin_type, tx))
+                || synced.is_some_and(|(sync_state, wallet)| sync_state.ignores(wallet, tx))
         })
     }
 

@@ -9,12 +9,13 @@
 //! |---|---|
 //! | `loaded` | one loaded wallet: its lock, unlock timer and locked coins |
 //! | `sync`, `rescan` | keeping the transaction store in sync with the chain and mempool |
+//! | `discovery` | the addresses that are watched before they are revealed |
 //! | `index` | a large wallet's transaction store on disk |
 //! | `candidates`, `merge` | the coins that are offered to coin selection, or merged |
 //! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
 //! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
 //! | `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
-//! | `addresses`, `address_cache` | labels, groupings and totals; cached descriptors |
+//! | `addresses`, `address_cache` | labels and groupings; cached descriptors |
 //! | `fate` | whether a payment has arrived, still can, or is lost, and the events that report it |
 //! | `idempotency` | the keys with which a payment is safe to retry |
 //! | `startup` | the list of wallets to load at startup |
@@ -25,6 +26,7 @@ pub(crate) mod addresses;
 mod candidates;
 mod conflicts;
 mod context;
+mod discovery;
 mod error;
 pub(crate) mod fate;
 pub(crate) mod fee_bump;
@@ -131,15 +133,17 @@ impl WalletService {
         &self.inner.data_dir
     }
 
-    /// Returns the first answer that `query` gets from a synced wallet. Wallets that fail or are
+    /// Returns the first answer that `query` gets from a wallet with `address`. Wallets that fail or are
     /// busy with a rescan are skipped. Blocking.
     pub(crate) fn find_in_stores<T>(
         &self,
         context: &WalletContext,
+        address: &PubkeyHash,
         query: impl Fn(&TxStore) -> Option<T>,
     ) -> Option<T> {
         let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
-        let mut idle = wallets.iter().filter(|wallet| wallet.becomes_idle());
+        let owns = |it: &LoadedWallet| it.with_keys(|keys| keys.owns(address)).unwrap_or(false);
+        let mut idle = wallets.iter().filter(|it| it.becomes_idle() && owns(it));
         idle.find_map(|it| it.with_synced(context, |open| query(open.tx_store)).ok()?)
     }
 
@@ -333,23 +337,29 @@ impl WalletService {
     /// The file does not exist or cannot be opened, or the wallet is already loaded.
     pub(crate) fn load_from_disk(&self, name: &str) -> Result<LoadedWallet, Error> {
         let path = self.path_of(name)?;
-        let is_loaded = self.loaded().get(name).is_some_and(LoadedWallet::exists);
-        let wallet = match Wallet::open(path) {
-            Err(WalletError::NotFound { path }) => return Err(Error::FileNotFound(path)),
-            other => other?,
+        let open = || match Wallet::open(&path) {
+            Err(WalletError::NotFound { path }) => Err(Error::FileNotFound(path)),
+            other => Ok(other?),
         };
-        if is_loaded && name.is_empty() {
-            // The default wallet is loaded implicitly, so loading it again is not an error.
-            return self.select(Some(name));
+        let Some(loaded) = self.select(Some(name)).ok().filter(LoadedWallet::exists) else {
+            return self.load(name, open()?);
+        };
+        // Each `send` calls this, so the files are parsed again only to report a failure.
+        if !loaded.is_usable() {
+            open()?;
         }
-        self.load(name, wallet)
+        match name {
+            // The default wallet is loaded implicitly, so loading it again is not an error.
+            "" => Ok(loaded),
+            _ => Err(Error::AlreadyLoaded(name.to_owned())),
+        }
     }
 
     /// Loads the wallets marked `load_on_startup` and checks that the default wallet can be opened.
     /// Failures are only logged, because the node works without wallets. Blocking.
     pub fn load_startup_wallets(&self) {
-        match self.path_of("").map(Wallet::open) {
-            Ok(Err(WalletError::NotFound { .. }) | Ok(_)) | Err(_) => {}
+        match self.select(Some("")).map(|it| it.with_keys(|_| ())) {
+            Ok(Err(Error::Wallet(WalletError::NotFound { .. })) | Ok(())) | Err(_) => {}
             Ok(Err(error)) => log::warn!(%error, "cannot open the default wallet"),
         }
         let names = startup::names(&self.inner.data_dir).unwrap_or_else(|error| {
@@ -392,12 +402,12 @@ impl WalletService {
     }
 
     /// Whether a new mempool transaction certainly concerns no open wallet. Never blocks.
-    pub(super) fn all_ignore(&self, coin_type: u32, tx: &Transaction) -> bool {
+    pub(super) fn all_ignore(&self, tx: &Transaction) -> bool {
         [&self.inner.loaded, &self.inner.unlisted]
             .iter()
             .all(|wallets| {
                 let wallets = wallets.try_lock();
-                wallets.is_ok_and(|it| it.values().all(|wallet| wallet.ignores(coin_type, tx)))
+                wallets.is_ok_and(|it| it.values().all(|wallet| wallet.ignores(tx)))
             })
     }
 

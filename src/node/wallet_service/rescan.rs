@@ -1,109 +1,65 @@
 //! Rescan: finds a wallet's blocks through the address index and connects them to its transaction
-//! store, without pausing the chain.
-//!
-//! New blocks do not disturb a rescan, and after a reorg the store keeps the blocks that are still
-//! active. A long rescan therefore does not have to restart.
+//! store. It reads a [view](ChainReader::view), so neither blocks nor reorgs disturb it.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-use std::thread::sleep;
-use std::time::Duration;
 
 use quarry_core::primitives::{BlockHash, PubkeyHash};
 use quarry_core::util::progress::ProgressLog;
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
+use super::history::NewRewards;
+use super::index::Index;
 use crate::chain::ChainReader;
 use crate::wallet::{BlockConflict, TxStore, Wallet};
-
-/// Maximum polls for the database and the block index to agree on the tip. They differ briefly
-/// while a block is connected.
-const MAX_POLLS: u32 = 1_000;
-/// Interval between those polls.
-const POLL_INTERVAL: Duration = Duration::from_micros(200);
-/// Addresses looked up per chunk, which takes a few milliseconds and must not overlap a reorg.
-/// Smaller in tests, so that they cover several chunks.
-const CHUNK_SIZE: usize = if cfg!(test) { 8 } else { 500 };
-/// Maximum attempts for a chunk that reorgs keep interrupting.
-const MAX_CHUNK_ATTEMPTS: u32 = 10;
 
 /// A block hash and height.
 type BlockId = (BlockHash, u32);
 
-/// The heights of the blocks that involve a wallet's addresses.
-pub(crate) struct RelevantBlocks {
-    heights: BTreeSet<u32>,
+/// The blocks that involve a wallet's addresses.
+pub(super) struct RelevantBlocks {
+    /// In ascending order.
+    heights: Vec<u32>,
     /// The addresses that appear in those blocks.
     pub(super) used: Vec<PubkeyHash>,
-    /// The last block that the search covers.
-    pub(super) end: BlockId,
 }
 
-/// Finds the blocks from height `from` that involve `addresses`, for a store whose tip is `after`.
-/// The search stops at `end`, or else at the tip. Returns `None` if `after` is not on the active
-/// chain or reorgs keep interrupting.
-///
-/// For a large wallet the lookup can outlast the time between reorgs on some networks. Addresses
-/// are therefore looked up in chunks, and the result covers the chain prefix common to all chunks.
-pub(crate) fn find_relevant(
+/// Finds the blocks within `range` that involve `addresses`.
+pub(super) fn find_relevant(
     context: &WalletContext,
-    mut addresses: impl Iterator<Item = PubkeyHash>,
-    from: u32,
-    after: BlockId,
-    mut end: Option<BlockId>,
-) -> Result<Option<RelevantBlocks>, Error> {
-    let reader = context.reader();
-    let (mut heights, mut used) = (BTreeSet::new(), Vec::new());
-    loop {
+    view: &ChainReader,
+    addresses: impl Iterator<Item = PubkeyHash>,
+    range: RangeInclusive<u32>,
+) -> Result<RelevantBlocks, Error> {
+    let (mut heights, mut used) = (Vec::new(), Vec::new());
+    let mut may_be_used = view.history_filter();
+    for hash in addresses.take_while(|_| !range.is_empty()) {
         check_shutdown(context)?;
-        let chunk: Vec<PubkeyHash> = addresses.by_ref().take(CHUNK_SIZE).collect();
-        let look = |_| find_relevant_in_chunk(reader, &chunk, from, after, end).transpose();
-        let Some(found) = (0..MAX_CHUNK_ATTEMPTS).find_map(look).transpose()? else {
-            return Ok(None);
-        };
-        heights.extend(found.heights);
-        used.extend(found.used);
-        if chunk.len() < CHUNK_SIZE {
-            heights.retain(|height| *height <= found.end.1);
-            let end = found.end;
-            return Ok(Some(RelevantBlocks { heights, used, end }));
+        if !may_be_used(&hash) {
+            continue;
         }
-        end = Some(found.end);
+        let before = heights.len();
+        for row in view.each_history_since(&hash, *range.start()) {
+            match db_read(row)?.0 {
+                height if range.contains(&height) => heights.push(height),
+                _ => break,
+            }
+        }
+        used.extend((heights.len() > before).then_some(hash));
     }
+    heights.sort_unstable();
+    heights.dedup();
+    Ok(RelevantBlocks { heights, used })
 }
 
-/// [`find_relevant`] for one chunk, up to the previous chunk's `end`. Also returns `None` if a
-/// block was disconnected meanwhile.
-fn find_relevant_in_chunk(
-    reader: &ChainReader,
-    addresses: &[PubkeyHash],
-    from: u32,
-    after: BlockId,
-    end: Option<BlockId>,
-) -> Result<Option<RelevantBlocks>, Error> {
-    let retreats = reader.rollback_count();
-    let tip = settled_tip(reader)?.filter(|_| is_active(reader, after));
-    let Some(end) = tip.and_then(|tip| last_active(reader, end.unwrap_or(tip))) else {
-        return Ok(None);
-    };
-    let (mut heights, mut used) = (BTreeSet::new(), Vec::new());
-    let mut may_be_used = reader.history_filter();
-    for hash in addresses.iter().filter(|hash| may_be_used(hash)) {
-        for row in reader.each_history_since(hash, from) {
-            let (height, ..) = db_read(row)?;
-            if height > end.1 {
-                break;
-            }
-            heights.insert(height);
-            if used.last() != Some(hash) {
-                used.push(*hash);
-            }
-        }
-    }
-    let is_settled = settled_tip(reader)?.is_some();
-    let has_only_grown = is_settled && reader.rollback_count() == retreats;
-    Ok(has_only_grown.then_some(RelevantBlocks { heights, used, end }))
+/// Whether an address appears in the chain at or below `height`.
+pub(super) fn is_used_up_to(
+    view: &ChainReader,
+    hash: &PubkeyHash,
+    height: u32,
+) -> Result<bool, Error> {
+    let first = view.each_history_since(hash, 0).next();
+    Ok(db_read(first.transpose())?.is_some_and(|(first, ..)| first <= height))
 }
 
 pub(crate) fn check_shutdown(context: &WalletContext) -> Result<(), Error> {
@@ -113,62 +69,48 @@ pub(crate) fn check_shutdown(context: &WalletContext) -> Result<(), Error> {
     Ok(())
 }
 
-/// Connects the found blocks to the store, leaving its tip on the active chain. Returns `false` if
-/// the store must be discarded, as after a reorg below its previous tip. At each call of
-/// `after_block`, the store is complete up to its tip.
-pub(crate) fn connect_relevant(
+/// Connects the found blocks to the store, which then has the view's tip.
+pub(super) fn connect_relevant(
     context: &WalletContext,
-    relevant: RelevantBlocks,
-    tx_store: &mut TxStore,
+    view: &ChainReader,
+    relevant: &RelevantBlocks,
+    (wallet, tx_store, index): (&Wallet, &mut TxStore, &mut Index),
     owns: &dyn Fn(&PubkeyHash) -> bool,
-    after_block: &mut dyn FnMut(&mut TxStore) -> Result<(), Error>,
-) -> Result<bool, Error> {
-    let (reader, before) = (context.reader(), tx_store.tip().1);
+) -> Result<(), Error> {
     let (mut progress, total) = (ProgressLog::start(), relevant.heights.len() as u64);
-    // After a reorg, end at the fork point: other blocks of the new branch may involve the wallet.
-    let mut end = relevant.end;
-    for (done, height) in (0..).zip(relevant.heights) {
+    let mut rewards = NewRewards::start(context, wallet, index)?;
+    for (done, found) in (0..).zip(view.blocks_at(&relevant.heights)) {
         check_shutdown(context)?;
-        end = last_active(reader, end).unwrap_or(end);
-        if height > end.1 {
-            break;
-        }
-        let Some(hash) = reader.ancestor(&end.0, height) else {
-            return Ok(false);
-        };
-        let Some(block) = db_read(reader.block_at(&hash, height))? else {
-            return Ok(false);
-        };
+        let (hash, height, block) = db_read(found)?;
         tx_store.connect(hash, height, &block, owns);
-        after_block(tx_store)?;
+        rewards.add(tx_store, block);
+        if index.is_checkpoint_due(tx_store) {
+            rewards.save(context, wallet, tx_store);
+            index.checkpoint_if_due(wallet, tx_store)?;
+        }
         progress.log(
             "scanning the chain for the wallet's transactions",
             done,
             total,
         );
     }
-    match last_active(reader, end).filter(|(_, height)| *height >= before) {
-        Some((_, height)) if height < tx_store.tip().1 => rewind(context, tx_store, after_block),
-        Some((hash, height)) => {
-            tx_store.set_tip(hash, height);
-            Ok(true)
-        }
-        None => Ok(false),
-    }
+    rewards.save(context, wallet, tx_store);
+    tx_store.set_tip(view.tip().hash, view.tip().height);
+    Ok(())
 }
 
-/// Disconnects blocks from the store until its tip is on the active chain. Returns `false` if the
+/// Disconnects blocks from the store until its tip is on the view's chain. Returns `false` if the
 /// chain database lacks one of them.
 pub(super) fn rewind(
     context: &WalletContext,
+    view: &ChainReader,
     tx_store: &mut TxStore,
     after_block: &mut dyn FnMut(&mut TxStore) -> Result<(), Error>,
 ) -> Result<bool, Error> {
-    let reader = context.reader();
-    while !is_active(reader, tx_store.tip()) {
+    while !is_active(view, tx_store.tip()) {
         check_shutdown(context)?;
         let (hash, height) = tx_store.tip();
-        let Some(block) = db_read(reader.block_at(&hash, height))? else {
+        let Some(block) = db_read(view.block_at(&hash, height))? else {
             return Ok(false);
         };
         tx_store.disconnect(&hash, height, &block);
@@ -178,37 +120,24 @@ pub(super) fn rewind(
 }
 
 /// Reads the wallet's blocks within `heights`, and returns whether the store has all their wallet
-/// transactions. Returns `false` if a reorg interferes.
+/// transactions.
 pub(super) fn is_complete(
     context: &WalletContext,
     wallet: &Wallet,
     tx_store: &TxStore,
     heights: RangeInclusive<u32>,
 ) -> Result<bool, Error> {
-    let (reader, coin_type, tip) = (context.reader(), context.spec().coin_type, tx_store.tip());
-    let watched = wallet.watched(coin_type);
-    let last = tip.1.min(*heights.end());
-    let end = reader.ancestor(&tip.0, last).map(|hash| (hash, last));
-    let Some(relevant) = find_relevant(context, watched, *heights.start(), tip, end)? else {
-        return Ok(false);
-    };
+    let (view, coin_type) = (context.reader().view(), context.spec().coin_type);
+    let shared = last_active(&view, tx_store.tip()).map_or(0, |(_, height)| height);
+    let heights = *heights.start()..=shared.min(*heights.end());
+    let relevant = find_relevant(context, &view, wallet.watched(coin_type), heights)?;
     let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
-    for height in relevant.heights.range(..=last) {
+    let is_confirmed = |txid| tx_store.status(&txid).is_some_and(|it| it.is_confirmed());
+    for found in view.blocks_at(&relevant.heights) {
         check_shutdown(context)?;
-        let hash = reader.ancestor(&tip.0, *height);
-        let block = hash
-            .map(|hash| db_read(reader.block_at(&hash, *height)))
-            .transpose()?;
-        let Some(block) = block.flatten() else {
-            return Ok(false);
-        };
-        let transactions = block.transactions.iter();
-        let mut own = transactions.filter(|tx| tx_store.touches(tx, &owns));
-        if !own.all(|tx| {
-            tx_store
-                .status(&tx.txid())
-                .is_some_and(|it| it.is_confirmed())
-        }) {
+        let (.., block) = db_read(found)?;
+        let mut transactions = block.transactions.iter();
+        if transactions.any(|tx| tx_store.touches(tx, &owns) && !is_confirmed(tx.txid())) {
             return Ok(false);
         }
     }
@@ -222,18 +151,6 @@ pub(super) fn is_in_chain_of(
     conflict: &BlockConflict,
 ) -> bool {
     context.reader().ancestor(&tip, conflict.height) == Some(conflict.block)
-}
-
-/// The tip, once the database and the block index agree on it; `None` on timeout.
-fn settled_tip(reader: &ChainReader) -> Result<Option<BlockId>, Error> {
-    for _ in 0..MAX_POLLS {
-        let stats = db_read(reader.coin_stats())?;
-        if reader.tip().hash == stats.tip {
-            return Ok(Some((stats.tip, stats.height)));
-        }
-        sleep(POLL_INTERVAL);
-    }
-    Ok(None)
 }
 
 fn is_active(reader: &ChainReader, (hash, height): BlockId) -> bool {
@@ -251,44 +168,11 @@ pub(super) fn last_active(reader: &ChainReader, mut at: BlockId) -> Option<Block
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::chain::testing::key_hash;
     use crate::rpc::tests::Node;
-
-    /// If the store's tip is disconnected during a rescan, keeping the store would keep stale
-    /// coins.
-    ///
-    /// Covers scenario W6.
-    #[test]
-    fn store_is_discarded_when_its_tip_is_disconnected() {
-        let node = Node::without_wallet();
-        let blocks = node.chain.extend(3);
-        let mut tx_store = TxStore::new(blocks[1].hash(), 2, 1);
-        let look = |after| {
-            find_relevant(
-                &node.context.wallet_context(),
-                std::iter::empty(),
-                3,
-                after,
-                None,
-            )
-        };
-        let found = look(tx_store.tip()).expect("database read");
-        let found = found.expect("no concurrent reorg");
-        let handle = node.chain.handle();
-        let left = handle.invalidate_block_blocking(blocks[1].hash());
-        left.expect("known block");
-        let is_usable = connect_relevant(
-            &node.context.wallet_context(),
-            found,
-            &mut tx_store,
-            &|_| true,
-            &mut |_| Ok(()),
-        );
-        assert!(!is_usable.expect("database read"));
-        let again = look(tx_store.tip()).expect("database read");
-        assert!(again.is_none(), "the store's tip is stale");
-    }
 
     /// If every reorg restarted the lookup, a large wallet would never load on an unstable network.
     ///
@@ -296,39 +180,75 @@ mod tests {
     #[test]
     fn address_lookup_survives_reorgs() {
         let node = Node::without_wallet();
-        let blocks = node.chain.extend(4);
-        let handle = node.chain.handle();
-        let others = (1..3 * CHUNK_SIZE).map(|number| {
-            if number == CHUNK_SIZE {
-                let left = handle.invalidate_block_blocking(blocks[3].hash());
-                left.expect("known block");
-            } else if number == 2 * CHUNK_SIZE {
-                // The middle chunk did not see this block.
-                let back = handle.reconsider_block_blocking(blocks[3].hash());
-                back.expect("known block");
-            }
-            PubkeyHash::from_bytes([0xee; 20])
+        let blocks = node.chain.extend(9);
+        let view = node.chain.reader().view();
+        let addresses = std::iter::once_with(|| {
+            let left = node
+                .chain
+                .handle()
+                .invalidate_block_blocking(blocks[3].hash());
+            left.expect("known block");
+            key_hash(1)
         });
-        let addresses = std::iter::once(key_hash(1)).chain(others);
-        let found = find_relevant(
-            &node.context.wallet_context(),
-            addresses,
-            2,
-            (blocks[0].hash(), 1),
-            None,
+        let found = find_relevant(&node.context.wallet_context(), &view, addresses, 2..=9).unwrap();
+        let read = view
+            .blocks_at(&found.heights)
+            .map(|it| it.unwrap().2.hash());
+        itertools::assert_equal(read, blocks[1..].iter().map(|it| it.hash()));
+    }
+
+    /// The second round has a history but no index, as after an upgrade.
+    #[test]
+    fn interrupted_load_resumes_and_saves_each_reward_once() {
+        let node = Node::new();
+        let address = node.call("getnewaddress", json!([]));
+        node.call("unloadwallet", json!([""]));
+        node.call("generatetoaddress", json!([60, address]));
+        let (wallet, view) = (
+            Wallet::open(node.dir.path().join("wallet.json")).unwrap(),
+            node.context.view(),
         );
-        let found = found.expect("database read").expect("lookup completes");
-        assert_eq!(found.end, (blocks[2].hash(), 3));
-        assert_eq!(found.heights, BTreeSet::from([2, 3]));
+        for _ in 0..2 {
+            let mut context = node.context.wallet_context();
+            context.stop = context.stop.child_token();
+            let relevant = find_relevant(&context, &view, wallet.watched(1), 0..=60).unwrap();
+            let calls = std::cell::Cell::new(0);
+            let owns = |_: &PubkeyHash| {
+                if calls.replace(calls.get() + 1) == 60 {
+                    context.stop.cancel();
+                }
+                true
+            };
+            let (mut store, mut index) = (
+                TxStore::new(BlockHash::ZERO, 0, 1),
+                Index::new(&context, &wallet),
+            );
+            let stopped = connect_relevant(
+                &context,
+                &view,
+                &relevant,
+                (&wallet, &mut store, &mut index),
+                &owns,
+            );
+            assert!(matches!(stopped, Err(Error::ShuttingDown)));
+            let file = index.path().join("IDENTITY");
+            let identity = std::fs::read(&file).unwrap();
+            drop((store, index));
+            node.call("loadwallet", json!([""]));
+            assert_eq!(node.call("getbalance", json!([])), 3_000.0);
+            node.call("unloadwallet", json!([""]));
+            assert_eq!(std::fs::read(&file).unwrap(), identity);
+            assert_eq!(wallet.history_file().lines().unwrap().count(), 60);
+        }
     }
 
     /// Covers scenario S1.
     #[test]
     fn shutdown_interrupts_the_address_lookup() {
         let node = Node::without_wallet();
-        let after = (node.chain.extend(1)[0].hash(), 1);
-        let addresses = std::iter::repeat_n(PubkeyHash::ZERO, 2 * CHUNK_SIZE);
+        let addresses = std::iter::repeat_n(PubkeyHash::ZERO, 2);
         let addresses = addresses.inspect(|_| node.context.stop.cancel());
-        assert!(find_relevant(&node.context.wallet_context(), addresses, 2, after, None).is_err());
+        let context = node.context.wallet_context();
+        assert!(find_relevant(&context, context.reader(), addresses, 0..=0).is_err());
     }
 }

@@ -16,7 +16,7 @@ use super::fate::{self, SETTLED_DEPTH};
 use super::idempotency::KeyedRequest;
 use super::loaded::OpenWallet;
 use super::rebroadcast::{is_premature, record_outgoing};
-use crate::mempool::{EntryInfo, Policy, TxSource};
+use crate::mempool::{EntryInfo, Policy, RejectError, TxSource};
 use crate::wallet::spend::ancestors::{self, Relative};
 use crate::wallet::spend::coin_selection::{INPUT_BYTES, tx_bytes};
 use crate::wallet::spend::tx_builder::{self, FeeTerms};
@@ -630,7 +630,14 @@ pub(crate) fn send(
                 .add_sent_tx(&signed.tx, txid, now, false, &owns);
             log::warn!(%txid, %error, "cannot remove a rejected transaction from the wallet; use abandontransaction to free its inputs");
         }
-        return Err(Error::Rejected(error));
+        return Err(match error {
+            RejectError::ReplacementRate { .. } | RejectError::ReplacementFee { .. }
+                if metadata.replaces.is_none() =>
+            {
+                Error::Conflict(error)
+            }
+            _ => Error::Rejected(error),
+        });
     }
     open.has_sent = true;
     let wallet = &*open.wallet;

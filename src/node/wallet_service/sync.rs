@@ -8,13 +8,11 @@
 //! Addresses are discovered before the blocks that pay them are connected. A store that has passed
 //! over a payment must be built again.
 
-use std::cell::RefCell;
-use std::collections::{BTreeSet, HashSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quarry_core::primitives::{PubkeyHash, Transaction, Txid};
+use quarry_core::primitives::{Transaction, Txid};
 use quarry_core::util::log;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::sleep;
@@ -22,17 +20,19 @@ use tokio_util::sync::CancellationToken;
 
 use super::conflicts::find_conflicts;
 use super::context::WalletContext;
+use super::discovery::Discovery;
 use super::error::Error;
 use super::fate::SETTLED_DEPTH;
 use super::index::Index;
 use super::rebroadcast::{Rebroadcaster, is_settled};
 use super::{WalletService, history, rescan};
+use crate::chain::ChainReader;
 use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, RemovalReason};
-use crate::wallet::{AddressRanges, LOOKAHEAD, TxStore, Wallet, coinbase_confirmations};
+use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
 
-/// Maximum sync attempts. An attempt is repeated if events were missed or more wallet addresses
-/// were discovered, and each one leaves less to scan.
-const MAX_SYNC_ATTEMPTS: u32 = 100;
+/// Maximum passes of one sync. Another one follows if the wallet has gained addresses, or has
+/// submitted transactions to the mempool.
+const MAX_PASSES: u32 = 100;
 /// Delay before saving or syncing is tried again after a failure, such as a full disk.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
@@ -46,10 +46,7 @@ pub(crate) struct SyncState {
     /// Whether a rescan ran since events were last processed. If so, the store's tip may be below
     /// the blocks that created the inputs of its mempool transactions.
     was_rescanned: bool,
-    /// The wallet's revealed address counts when `lookahead` was computed.
-    extent: AddressRanges,
-    /// Addresses that are watched but not yet revealed.
-    lookahead: HashSet<PubkeyHash>,
+    discovery: Discovery,
     /// Transactions that may conflict with a block that the store skipped, or that it connected
     /// before it knew them.
     unchecked: Vec<Txid>,
@@ -83,179 +80,129 @@ impl SyncState {
     /// Brings the sync state up to date, loading it if it is `None`.
     ///
     /// # Errors
-    /// Disk I/O fails, or the chain changes faster than the wallet can rescan.
+    /// Disk I/O fails, or the wallet keeps gaining addresses.
     pub(crate) fn sync_to_tip<'a>(
         sync_state: &'a mut Option<Self>,
         context: &WalletContext,
         wallet: &mut Wallet,
     ) -> Result<&'a mut Self, Error> {
-        let coin_type = context.spec().coin_type;
-        let (rollbacks, mut catch_ups) = (context.reader().rollback_count(), 0);
-        for _ in 0..MAX_SYNC_ATTEMPTS {
-            let paid = RefCell::new(BTreeSet::new());
+        let mut has_caught_up = false;
+        for _ in 0..MAX_PASSES {
             let mut current = match sync_state.take() {
                 Some(current) => current,
-                None => match Self::load(context, wallet, &paid)? {
-                    Some(made) => made,
-                    None => continue,
-                },
+                None => Self::load(context, wallet)?,
             };
-            if !current.extend_lookahead(context, wallet)? {
-                continue;
-            }
-            let progress = current.process_events(context, wallet, &paid)?;
+            let progress = current.process_events(context, wallet)?;
             let missed_events = progress == Progress::MissedEvents;
             if progress == Progress::Incomplete
-                || (missed_events && !current.catch_up(context, wallet, &paid)?)
+                || (missed_events && !current.catch_up(context, wallet)?)
             {
                 current.save(context, wallet);
                 continue;
             }
-            // A download can overflow the event log during every rescan. The store has all blocks
-            // from before this call by now.
-            catch_ups += u32::from(missed_events);
-            let is_outrun = catch_ups > 1 && context.reader().rollback_count() == rollbacks;
             let unchecked = std::mem::take(&mut current.unchecked);
             find_conflicts(context, &mut current.tx_store, &unchecked)?;
             current.save(context, wallet);
             current.index.check()?;
-            let paid: Vec<PubkeyHash> = paid.into_inner().into_iter().collect();
-            let has_more = !paid.is_empty() && wallet.mark_used(coin_type, &paid)?;
-            if has_more || (missed_events && !is_outrun) {
-                // The new lookahead addresses may already have a history.
-                let is_complete = current.extend_lookahead(context, wallet)?;
-                *sync_state = is_complete.then_some(current);
-                continue;
+            // A rescan ends at a tip that was current during this call. The events since then are
+            // tried only once, because a download can overflow the event log every time.
+            let has_events = missed_events && !std::mem::replace(&mut has_caught_up, true);
+            let needs_pass = current.discovery.reveal_paid(wallet)?
+                || has_events
+                || current
+                    .rebroadcaster
+                    .run(context, wallet, &current.tx_store);
+            if !needs_pass {
+                return Ok(sync_state.insert(current));
             }
-            if current
-                .rebroadcaster
-                .run(context, wallet, &current.tx_store)
-            {
-                // Process the mempool's events, so that the caller sees the new statuses.
-                *sync_state = Some(current);
-                continue;
-            }
-            return Ok(sync_state.insert(current));
+            *sync_state = Some(current);
         }
         Err(Error::Rescanning)
     }
 
     /// Whether a new mempool transaction would certainly leave the store unchanged. It does not
     /// read the index.
-    pub(super) fn ignores(&self, wallet: &Wallet, coin_type: u32, tx: &Transaction) -> bool {
-        let owns = |hash: &_| wallet.watches(coin_type, hash) || self.lookahead.contains(hash);
+    pub(super) fn ignores(&self, wallet: &Wallet, tx: &Transaction) -> bool {
+        let owns = |hash: &_| self.discovery.watches(wallet, hash);
         !self.index.is_open() && self.tx_store.ignores(tx, &owns)
     }
 
-    /// Rescans from the index's checkpoint, or else from the genesis block. Returns `None` if it
-    /// must be retried because of a reorg.
-    fn load(
-        context: &WalletContext,
-        wallet: &mut Wallet,
-        paid: &RefCell<BTreeSet<PubkeyHash>>,
-    ) -> Result<Option<Self>, Error> {
-        let spec = context.spec();
-        let coin_type = spec.coin_type;
-        discover(context, wallet, |hash| context.is_used(hash))?;
-        let lookahead = wallet.unrevealed(coin_type, LOOKAHEAD, None);
-        let lookahead: HashSet<PubkeyHash> = lookahead.into_iter().collect();
+    /// Rescans from the index's checkpoint, or else from the genesis block.
+    fn load(context: &WalletContext, wallet: &mut Wallet) -> Result<Self, Error> {
+        let (spec, (events, view)) = (context.spec(), subscribe(context));
+        let discovery = Discovery::new(context, &view, wallet)?;
         let mut index = Index::new(context, wallet);
-        let watched = wallet.watched(coin_type).chain(lookahead.iter().copied());
-        let resumed = index.resume(context, wallet, watched)?;
-        let first = resumed.as_ref().map_or(0, |store| store.tip().1 + 1);
+        let resumed = index.resume(context, &view, wallet, discovery.watched(wallet))?;
+        let heights = resumed.as_ref().map_or(0, |store| store.tip().1 + 1)..=view.tip().height;
         let empty = || TxStore::new(spec.genesis_block().hash(), 0, coinbase_confirmations(spec));
+        let mut tx_store = resumed.unwrap_or_else(empty);
+        let relevant = rescan::find_relevant(context, &view, discovery.watched(wallet), heights)?;
+        let target = (&*wallet, &mut tx_store, &mut index);
+        rescan::connect_relevant(context, &view, &relevant, target, &discovery.owns(wallet))?;
+        drop((view, relevant));
+        history::restore(
+            context,
+            wallet,
+            (&mut tx_store, &mut index),
+            &discovery.owns(wallet),
+        )?;
         let mut made = Self {
-            tx_store: resumed.unwrap_or_else(empty),
+            tx_store,
             index,
-            events: context.chain.subscribe(),
+            events,
             buffered_events: Vec::new(),
             was_rescanned: false,
-            extent: wallet.address_ranges(coin_type),
-            lookahead,
+            discovery,
             unchecked: Vec::new(),
             rebroadcaster: Rebroadcaster::default(),
             save_failed: None,
             pruned_at: None,
         };
-        if !made.rescan_from(first, context, wallet, paid)? {
-            return Ok(None);
-        }
-        let owns = |hash: &PubkeyHash| owns(wallet, coin_type, &made.lookahead, paid, hash);
-        history::restore(
-            context,
-            wallet,
-            (&mut made.tx_store, &mut made.index),
-            &owns,
-        )?;
-        made.finish_rescan(context, wallet, paid);
-        Ok(Some(made))
+        made.finish_rescan(context, wallet);
+        Ok(made)
     }
 
-    /// Rewinds the store to the active chain and rescans from there. Returns `false` if a full
-    /// rescan is needed.
-    fn catch_up(
-        &mut self,
-        context: &WalletContext,
-        wallet: &mut Wallet,
-        paid: &RefCell<BTreeSet<PubkeyHash>>,
-    ) -> Result<bool, Error> {
-        let is_complete = self.index.rewind(context, wallet, &mut self.tx_store)?
-            && self.rescan_from(self.tx_store.tip().1 + 1, context, wallet, paid)?;
-        if is_complete {
-            self.finish_rescan(context, wallet, paid);
-        }
-        Ok(is_complete)
-    }
-
-    /// Rescans from `height` and resubscribes to events. Returns `false` if a reorg went below the
-    /// starting block, or a new address has older transactions.
-    fn rescan_from(
-        &mut self,
-        height: u32,
-        context: &WalletContext,
-        wallet: &mut Wallet,
-        paid: &RefCell<BTreeSet<PubkeyHash>>,
-    ) -> Result<bool, Error> {
-        // Subscribe before scanning, so that concurrent changes are seen twice rather than missed.
-        self.events = context.chain.subscribe();
+    /// Rewinds the store to the active chain and rescans from there. Returns `false` if it must be
+    /// loaded again, because a block is missing or a new address has older transactions.
+    fn catch_up(&mut self, context: &WalletContext, wallet: &mut Wallet) -> Result<bool, Error> {
+        let view;
+        (self.events, view) = subscribe(context);
         self.buffered_events.clear();
-        let coin_type = context.spec().coin_type;
-        let find = |state: &Self, wallet: &Wallet, end| {
-            let lookahead = state.lookahead.iter().copied();
-            let watched = wallet.watched(coin_type).chain(lookahead);
-            rescan::find_relevant(context, watched, height, state.tx_store.tip(), end)
-        };
-        let mut relevant = find(self, wallet, None)?;
-        let is_new = |hash: &PubkeyHash| is_unrevealed(wallet, coin_type, &self.lookahead, hash);
-        if let Some(found) = relevant.take_if(|found| found.used.iter().any(is_new))
-            && self.discover_ahead(context, wallet)?
+        if !self
+            .index
+            .rewind(context, &view, wallet, &mut self.tx_store)?
         {
-            // Later blocks may have arrived after the discovery.
-            relevant = find(self, wallet, Some(found.end))?;
-        }
-        let Some(relevant) = relevant else {
             return Ok(false);
+        }
+        let (discovery, (_, height)) = (&mut self.discovery, self.tx_store.tip());
+        let find = |discovery: &Discovery, wallet: &Wallet| {
+            rescan::find_relevant(
+                context,
+                &view,
+                discovery.watched(wallet),
+                height + 1..=view.tip().height,
+            )
         };
-        let lookahead = &self.lookahead;
-        let owns = |hash: &PubkeyHash| owns(wallet, coin_type, lookahead, paid, hash);
-        let mut checkpoint = |store: &mut TxStore| self.index.checkpoint_if_due(wallet, store);
-        rescan::connect_relevant(
-            context,
-            relevant,
-            &mut self.tx_store,
-            &owns,
-            &mut checkpoint,
-        )
+        let mut relevant = find(discovery, wallet)?;
+        if relevant
+            .used
+            .iter()
+            .any(|it| discovery.is_unrevealed(wallet, it))
+        {
+            if !discovery.reveal_used(context, &view, wallet, height)? {
+                return Ok(false);
+            }
+            relevant = find(discovery, wallet)?;
+        }
+        let target = (&*wallet, &mut self.tx_store, &mut self.index);
+        rescan::connect_relevant(context, &view, &relevant, target, &discovery.owns(wallet))?;
+        self.finish_rescan(context, wallet);
+        Ok(true)
     }
 
     /// Loads the mempool, and schedules the search for conflicts and a rebroadcast.
-    fn finish_rescan(
-        &mut self,
-        context: &WalletContext,
-        wallet: &Wallet,
-        paid: &RefCell<BTreeSet<PubkeyHash>>,
-    ) {
-        self.load_mempool(context, wallet, paid);
+    fn finish_rescan(&mut self, context: &WalletContext, wallet: &Wallet) {
+        self.load_mempool(context, wallet);
         self.unchecked = self.tx_store.unconfirmed_txids();
         self.was_rescanned = true;
         self.rebroadcaster.retry_all();
@@ -294,76 +241,12 @@ impl SyncState {
     }
 
     /// Replaces the store's mempool state with the wallet's transactions now in the mempool.
-    fn load_mempool(
-        &mut self,
-        context: &WalletContext,
-        wallet: &Wallet,
-        paid: &RefCell<BTreeSet<PubkeyHash>>,
-    ) {
-        let coin_type = context.spec().coin_type;
+    fn load_mempool(&mut self, context: &WalletContext, wallet: &Wallet) {
+        let owns = self.discovery.owns(wallet);
         self.tx_store.clear_mempool();
         for (txid, tx, time) in context.mempool.transactions_blocking() {
-            let owns = |hash: &PubkeyHash| owns(wallet, coin_type, &self.lookahead, paid, hash);
             self.tx_store.add_mempool_tx(&tx, txid, time, &owns);
         }
-    }
-
-    /// Reveals the addresses that the chain pays, and [extends the lookahead](Self::extend_lookahead).
-    fn discover_ahead(
-        &mut self,
-        context: &WalletContext,
-        wallet: &mut Wallet,
-    ) -> Result<bool, Error> {
-        discover(context, wallet, |hash| context.is_in_chain(hash))?;
-        self.extend_lookahead(context, wallet)
-    }
-
-    /// Extends the lookahead after addresses were revealed or imported. Returns `false` if a new
-    /// address may have history that the store lacks, which requires a full rescan.
-    fn extend_lookahead(
-        &mut self,
-        context: &WalletContext,
-        wallet: &Wallet,
-    ) -> Result<bool, Error> {
-        let coin_type = context.spec().coin_type;
-        let extent = wallet.address_ranges(coin_type);
-        if extent == self.extent {
-            return Ok(true);
-        }
-        let Some(mut added) = wallet.imported_since(coin_type, &self.extent) else {
-            return Ok(false);
-        };
-        let external = extent.external.checked_sub(self.extent.external);
-        let change = extent.change.checked_sub(self.extent.change);
-        let before = (!self.lookahead.is_empty()).then_some(&self.extent);
-        match (external.zip(change), before) {
-            (Some((0, 0)), None) | (Some((..=LOOKAHEAD, ..=LOOKAHEAD)), Some(_)) => {}
-            (Some(_), Some(before)) => {
-                let skipped = wallet.addresses(coin_type).into_iter().filter(|it| {
-                    let next = if it.is_change() {
-                        before.change
-                    } else {
-                        before.external
-                    };
-                    !it.is_imported && it.index >= next.saturating_add(LOOKAHEAD)
-                });
-                added.extend(skipped.map(|it| it.hash));
-            }
-            // The wallet has lost addresses, or had no account for this network. A restored phrase
-            // may have old history there.
-            (None, _) | (Some(_), None) => return Ok(false),
-        }
-        let lookahead = wallet.unrevealed(coin_type, LOOKAHEAD, before);
-        for hash in lookahead.iter().chain(&added) {
-            if context.is_in_mempool(hash) || context.is_used_up_to(hash, self.tx_store.tip().1)? {
-                return Ok(false);
-            }
-        }
-        self.lookahead
-            .retain(|hash| !wallet.watches(coin_type, hash));
-        self.lookahead.extend(lookahead);
-        self.extent = extent;
-        Ok(true)
     }
 
     /// Applies all pending chain and mempool events.
@@ -371,10 +254,15 @@ impl SyncState {
         &mut self,
         context: &WalletContext,
         wallet: &mut Wallet,
-        paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) -> Result<Progress, Error> {
         let (mut reorganised, mut in_sync) = (false, true);
-        let before = self.tx_store.tip();
+        let (before, view) = (self.tx_store.tip(), context.reader().view());
+        if !self.discovery.extend(context, &view, wallet, before.1)? {
+            return Ok(Progress::Incomplete);
+        }
+        // A tip's events follow it after a delay, but the caller may have seen it already.
+        let mut awaited = Some(view.tip().hash).filter(|tip| *tip != before.0);
+        drop(view);
         while let Some(event) = self.events.try_next() {
             let Ok((_, event)) = event else {
                 return Ok(Progress::MissedEvents);
@@ -388,23 +276,25 @@ impl SyncState {
                 Event::Chain(ChainEvent::Connected { .. } | ChainEvent::Disconnected { .. })
             );
             if !begins_change && self.buffered_events.is_empty() {
-                self.apply(context, wallet, &event, paid);
+                self.apply(context, wallet, &event);
                 continue;
             }
             self.buffered_events.push(event);
             if let Some(new_tip) = new_tip {
-                if self.is_unrevealed_paid(wallet, context.spec().coin_type)
-                    && !self.discover_ahead(context, wallet)?
+                let (view, (_, height)) = (context.reader().view(), self.tx_store.tip());
+                awaited.take_if(|tip| *tip == new_tip.0);
+                if self.is_unrevealed_paid(wallet)
+                    && !self.discovery.reveal_used(context, &view, wallet, height)?
                 {
                     return Ok(Progress::Incomplete);
                 }
                 for event in std::mem::take(&mut self.buffered_events) {
-                    reorganised |= self.apply(context, wallet, &event, paid);
+                    reorganised |= self.apply(context, wallet, &event);
                 }
                 // A rescan that ran before these events were published leaves the store ahead of
                 // them.
                 let tip = self.tx_store.tip();
-                let is_ahead = tip.1 >= new_tip.1 && context.reader().hash_at(tip.1) == Some(tip.0);
+                let is_ahead = tip.1 >= new_tip.1 && view.hash_at(tip.1) == Some(tip.0);
                 // After a rescan during a reorg, the store may only match a later tip change.
                 in_sync = tip == new_tip || is_ahead;
                 reorganised |= !in_sync;
@@ -414,19 +304,19 @@ impl SyncState {
                 }
             }
         }
-        if !in_sync {
+        if !in_sync || awaited.is_some() {
             return Ok(Progress::MissedEvents);
         }
         let was_behind = std::mem::take(&mut self.was_rescanned) && self.tx_store.tip() != before;
         if reorganised || was_behind {
             // The mempool processes the tip change before it responds to this query.
-            self.load_mempool(context, wallet, paid);
+            self.load_mempool(context, wallet);
         }
         Ok(Progress::UpToDate)
     }
 
     /// Whether a buffered block pays an address that is watched but not yet revealed.
-    fn is_unrevealed_paid(&self, wallet: &Wallet, coin_type: u32) -> bool {
+    fn is_unrevealed_paid(&self, wallet: &Wallet) -> bool {
         let transactions = self
             .buffered_events
             .iter()
@@ -436,21 +326,13 @@ impl SyncState {
             });
         let outputs = transactions.flat_map(|tx| &tx.outputs);
         let mut hashes = outputs.filter_map(|output| output.script_pubkey.as_p2pkh());
-        hashes.any(|hash| is_unrevealed(wallet, coin_type, &self.lookahead, &hash))
+        hashes.any(|hash| self.discovery.is_unrevealed(wallet, &hash))
     }
 
     /// Applies one event. Returns `true` if it disconnected a block.
-    fn apply(
-        &mut self,
-        context: &WalletContext,
-        wallet: &Wallet,
-        event: &Event,
-        paid: &RefCell<BTreeSet<PubkeyHash>>,
-    ) -> bool {
+    fn apply(&mut self, context: &WalletContext, wallet: &Wallet, event: &Event) -> bool {
         self.rebroadcaster.observe(event, &self.tx_store);
-        let coin_type = context.spec().coin_type;
-        let lookahead = &self.lookahead;
-        let owns = |hash: &PubkeyHash| owns(wallet, coin_type, lookahead, paid, hash);
+        let owns = self.discovery.owns(wallet);
         match event {
             Event::Chain(ChainEvent::Connected {
                 hash,
@@ -497,56 +379,9 @@ impl SyncState {
     }
 }
 
-/// Whether `hash` is a wallet or lookahead address. Unrevealed addresses are added to `paid`.
-fn owns(
-    wallet: &Wallet,
-    coin_type: u32,
-    lookahead: &HashSet<PubkeyHash>,
-    paid: &RefCell<BTreeSet<PubkeyHash>>,
-    hash: &PubkeyHash,
-) -> bool {
-    let is_watched = wallet.watches(coin_type, hash) || lookahead.contains(hash);
-    if is_watched && is_unrevealed(wallet, coin_type, lookahead, hash) {
-        paid.borrow_mut().insert(*hash);
-    }
-    is_watched
-}
-
-fn is_unrevealed(
-    wallet: &Wallet,
-    coin_type: u32,
-    lookahead: &HashSet<PubkeyHash>,
-    hash: &PubkeyHash,
-) -> bool {
-    (lookahead.contains(hash) && !wallet.watches(coin_type, hash))
-        || wallet.is_unrevealed(coin_type, hash)
-}
-
-/// Reveals the addresses of the phrase that the chain pays, and those of imported ranges that
-/// `is_import_used` accepts. A rescan would find only one gap limit of them at a time.
-fn discover(
-    context: &WalletContext,
-    wallet: &mut Wallet,
-    is_import_used: impl Fn(&PubkeyHash) -> Result<bool, Error>,
-) -> Result<(), Error> {
-    let (coin_type, mut failure) = (context.spec().coin_type, None);
-    let mut or_unused = |used: Result<bool, Error>| {
-        used.unwrap_or_else(|error| {
-            failure.get_or_insert(error);
-            false
-        })
-    };
-    // `load_mempool` finds the addresses that only the mempool pays.
-    let mut may_be_used = context.reader().history_filter();
-    let more = wallet.undiscovered(coin_type, |hash| {
-        may_be_used(hash) && or_unused(context.is_in_chain(hash))
-    })?;
-    let more: BTreeSet<PubkeyHash> = more.into_iter().collect();
-    if !more.is_empty() {
-        wallet.discover(coin_type, |hash| more.contains(hash))?;
-    }
-    wallet.discover_imported(coin_type, |hash| or_unused(is_import_used(hash)))?;
-    failure.map_or(Ok(()), Err)
+/// Subscribes before it takes the view, so that a change in between is seen twice rather than missed.
+fn subscribe(context: &WalletContext) -> (EventReader, ChainReader) {
+    (context.chain.subscribe(), context.reader().view())
 }
 
 /// Waits while the chain grows by [`FAST_DOWNLOAD_BLOCKS`]: since the height `before`, and then in
@@ -565,15 +400,13 @@ async fn wait_out_download(mut before: u32, interval: Duration, mut height: impl
 
 impl WalletService {
     /// Waits for an event that a wallet may need soon. The next pass applies the skipped ones too.
-    async fn next_relevant(&self, context: &WalletContext, events: &mut EventReader) {
+    async fn next_relevant(&self, events: &mut EventReader) {
         for _ in 0..MAX_SKIPPED_EVENTS {
             let Ok((_, event)) = events.next().await else {
                 return;
             };
             let can_wait = match &*event {
-                Event::Mempool(MempoolEvent::Added { tx, .. }) => {
-                    self.all_ignore(context.spec().coin_type, tx)
-                }
+                Event::Mempool(MempoolEvent::Added { tx, .. }) => self.all_ignore(tx),
                 Event::Chain(ChainEvent::HeadersAdvanced { .. }) | Event::Peer(_) => true,
                 Event::Mempool(MempoolEvent::Removed { reason, .. }) => {
                     *reason == RemovalReason::Confirmed
@@ -615,7 +448,7 @@ impl WalletService {
             let next_trigger = async {
                 let pause = sleep(MIN_SYNC_INTERVAL);
                 tokio::select! {
-                    () = self.next_relevant(&context, &mut events) => {}
+                    () = self.next_relevant(&mut events) => {}
                     () = sleep(delay) => {}
                 }
                 // Usually the pause is over by now, and has cost no wakeup of its own.
@@ -653,13 +486,8 @@ mod tests {
     /// Opens the node's wallet and runs a full rescan.
     fn freshly_rescanned(node: &Node) -> (Wallet, SyncState) {
         let mut wallet = Wallet::open(node.dir.path().join("wallet.json")).expect("file exists");
-        let made = SyncState::load(
-            &node.context.wallet_context(),
-            &mut wallet,
-            &RefCell::default(),
-        );
-        let made = made.expect("database read");
-        (wallet, made.expect("no concurrent reorg"))
+        let made = SyncState::load(&node.context.wallet_context(), &mut wallet);
+        (wallet, made.expect("database read"))
     }
 
     /// The chain can advance between the rescan and the mempool query. A coin confirmed in that
@@ -674,9 +502,8 @@ mod tests {
         node.call("generatetoaddress", json!([101, address]));
         let txid = node.call("sendtoaddress", json!([address, 1]));
         let txid: Txid = txid.as_str().expect("string").parse().expect("txid");
-        let paid = RefCell::default();
-        sync_state.load_mempool(&node.context.wallet_context(), &wallet, &paid);
-        let state = sync_state.process_events(&node.context.wallet_context(), &mut wallet, &paid);
+        sync_state.load_mempool(&node.context.wallet_context(), &wallet);
+        let state = sync_state.process_events(&node.context.wallet_context(), &mut wallet);
         assert_eq!(state.expect("database read"), Progress::UpToDate);
         let known = sync_state
             .tx_store
@@ -694,13 +521,27 @@ mod tests {
         sync_state.tx_store.set_tip(blocks[0].hash(), 1);
         node.chain.extend(1);
         node.call("invalidateblock", json!([blocks[1].hash().to_string()]));
-        let state = sync_state.process_events(
-            &node.context.wallet_context(),
-            &mut wallet,
-            &RefCell::default(),
-        );
+        let state = sync_state.process_events(&node.context.wallet_context(), &mut wallet);
         assert_eq!(state.expect("database read"), Progress::UpToDate);
         assert_eq!(sync_state.tx_store.tip(), (blocks[0].hash(), 1));
+    }
+
+    /// Keeping the store as it is would keep stale coins.
+    ///
+    /// Covers scenario W6.
+    #[test]
+    fn sync_reaches_a_tip_whose_events_it_has_not_got() {
+        let node = Node::new();
+        let address = node.call("getnewaddress", json!([]));
+        node.call("unloadwallet", json!([""]));
+        let blocks = node.call("generatetoaddress", json!([3, address]));
+        let (mut wallet, mut state) = freshly_rescanned(&node);
+        node.call("invalidateblock", json!([blocks[1]]));
+        let context = node.context.wallet_context();
+        state.events = context.chain.subscribe();
+        let mut state = Some(state);
+        let synced = SyncState::sync_to_tip(&mut state, &context, &mut wallet).unwrap();
+        assert_eq!(synced.tx_store.reward_totals().map(|it| it.count), [1, 2]);
     }
 
     #[tokio::test]

@@ -212,6 +212,45 @@ fn multi_batch_reorg_is_published_as_one() {
     assert_consistent(&chain);
 }
 
+#[test]
+fn view_keeps_its_answers_through_blocks_and_a_reorg_of_archived_blocks() {
+    let chain = TestChain::new();
+    let genesis = tip(&chain);
+    let a = chain.extend(20);
+    let b = branch(&chain, genesis, 40, 1);
+    let answers = |reader: &ChainReader| {
+        let of_block = |block: &Block| {
+            let is_active = reader.header_info(&block.hash()).unwrap().in_active_chain;
+            let found = reader.transaction(&block.transactions[0].txid()).unwrap();
+            (is_active, found, reader.undo(&block.hash()).unwrap())
+        };
+        let of_height = |at| {
+            (
+                reader.hash_at(at),
+                reader.median_time_at(at),
+                reader.transactions_up_to(at),
+            )
+        };
+        let (stats, coins) = reader.all_coins().unwrap();
+        (
+            (reader.tip(), stats, coins.count()),
+            a.iter().chain(&b).map(of_block).collect::<Vec<_>>(),
+            (0..42).map(of_height).collect::<Vec<_>>(),
+            reader.address_coins(&key_hash(1)).unwrap(),
+            reader.address_history(&key_hash(1), 0).unwrap(),
+            reader.headers_after(&[], &BlockHash::ZERO, 99),
+        )
+    };
+    let (view, before) = (chain.reader().view(), answers(chain.reader()));
+    chain.extend(2);
+    for block in &b {
+        chain.submit(block).unwrap();
+        assert_eq!(answers(&view), before);
+        assert_eq!(answers(&chain.reader().view()), answers(chain.reader()));
+    }
+    assert_eq!(tip(&chain), b[39].hash());
+}
+
 /// S1: a reorg, such as after a network partition, can outlast the shutdown, so it is deferred to
 /// the next startup.
 /// ```text

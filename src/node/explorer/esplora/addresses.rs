@@ -7,16 +7,17 @@ use axum::Extension;
 use axum::extract::{Path, Query, State};
 use itertools::Itertools;
 use quarry_core::keys::Address;
-use quarry_core::primitives::{PubkeyHash, Transaction, TxOut, Txid, coins_of};
+use quarry_core::primitives::{PubkeyHash, TxOut, Txid, coins_of};
 use serde::{Deserialize, Serialize};
 
 use super::ApiResult;
 use super::json::{Status, TxJson, json};
-use super::view::{View, read, unindexed};
+use super::view::{Unconfirmed, View, read, read_with, unindexed};
 use crate::explorer::error::RequestError;
 use crate::explorer::index::add_transaction;
 use crate::explorer::site::Site;
 use crate::explorer::spent::spent_outputs;
+use crate::mempool::Pool;
 use crate::storage::AddressTotals;
 
 /// Confirmed transactions per page. Clients take a shorter page for the last one.
@@ -63,15 +64,38 @@ impl Subject {
         }
     }
 
-    /// Returns the key hash, or `None` for a script hash that no transaction has paid.
-    fn owner(self, view: &View<'_>) -> Result<Option<PubkeyHash>, RequestError> {
-        Ok(match self {
+    /// Runs `work` with the key hash and its mempool transactions. Returns the default for a script
+    /// hash that no transaction has paid.
+    async fn read<T: Default + Send + 'static>(
+        self,
+        site: &Arc<Site>,
+        work: impl Fn(&View<'_>, PubkeyHash) -> Result<T, RequestError> + Clone + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let owner = match self {
             Self::Address(address) => Some(address.pubkey_hash()),
-            Self::ScriptHash(hash) => {
-                let mined = view.branch.store.script_owner(&hash)?;
-                mined.or_else(|| view.site.mempool_log.current().script_owner(&hash))
-            }
-        })
+            Self::ScriptHash(hash) => script_owner(site, hash).await?,
+        };
+        let Some(owner) = owner else {
+            return Ok(T::default());
+        };
+        let wanted = move |pool: &Pool| pool.address_transactions(&owner);
+        read_with(site, wanted, move |view| work(view, owner)).await
+    }
+}
+
+async fn script_owner(
+    site: &Arc<Site>,
+    hash: [u8; 32],
+) -> Result<Option<PubkeyHash>, RequestError> {
+    let find = move |view: &View<'_>| {
+        let mined = view.branch.store.script_owner(&hash)?;
+        let owner = mined.or_else(|| view.site.mempool_log.current().script_owner(&hash));
+        Ok((owner, view.branch.tip))
+    };
+    match read(site, None, find).await? {
+        // The new block may have taken the first payment out of the mempool.
+        (None, tip) if tip != site.reader().tip() => Ok(read(site, None, find).await?.0),
+        (owner, _) => Ok(owner),
     }
 }
 
@@ -96,29 +120,26 @@ pub(super) async fn summary(
     Path(params): Path<Params>,
 ) -> ApiResult {
     let subject = Subject::parse(&site, kind, &params.id)?;
-    read(&site, move |view| {
-        let (chain_stats, mempool_stats) = match subject.owner(view)? {
-            Some(owner) => (
-                view.branch.totals(&owner, None)?,
-                mempool_totals(view, owner)?,
-            ),
-            None => Default::default(),
-        };
-        json(Summary {
-            name: match subject {
-                Subject::Address(address) => Name::Address(address.to_string()),
-                Subject::ScriptHash(hash) => Name::ScriptHash(hex::encode(hash)),
-            },
-            chain_stats,
-            mempool_stats,
-        })
+    let totals = |view: &View<'_>, owner| {
+        Ok((
+            view.branch.totals(&owner, None)?,
+            mempool_totals(view, owner)?,
+        ))
+    };
+    let (chain_stats, mempool_stats) = subject.read(&site, totals).await?;
+    json(Summary {
+        name: match subject {
+            Subject::Address(address) => Name::Address(address.to_string()),
+            Subject::ScriptHash(hash) => Name::ScriptHash(hex::encode(hash)),
+        },
+        chain_stats,
+        mempool_stats,
     })
-    .await
 }
 
 fn mempool_totals(view: &View<'_>, owner: PubkeyHash) -> Result<AddressTotals, RequestError> {
     let mut totals = HashMap::new();
-    for (_, tx) in in_mempool(view, owner)? {
+    for (_, tx) in in_mempool(view)? {
         let spent = spent_outputs(view.site, Some(view.branch), &tx)?;
         let spent: Vec<TxOut> = spent.into_iter().flatten().collect();
         add_transaction(&mut totals, &tx, &spent);
@@ -127,20 +148,12 @@ fn mempool_totals(view: &View<'_>, owner: PubkeyHash) -> Result<AddressTotals, R
 }
 
 /// Returns the unconfirmed transactions of an address.
-fn in_mempool(
-    view: &View<'_>,
-    owner: PubkeyHash,
-) -> Result<Vec<(Txid, Arc<Transaction>)>, RequestError> {
+fn in_mempool(view: &View<'_>) -> Result<Unconfirmed, RequestError> {
     let mut unconfirmed = Vec::new();
-    for (txid, tx) in view
-        .site
-        .context
-        .mempool
-        .address_transactions_blocking(owner)
-    {
-        // The mempool learns of a block shortly after it becomes the tip.
-        if view.branch.position(&txid)?.is_none() {
-            unconfirmed.push((txid, tx));
+    for (txid, tx) in &view.unconfirmed {
+        // During a download, the mempool can fall behind the chain.
+        if view.branch.position(txid)?.is_none() {
+            unconfirmed.push((*txid, Arc::clone(tx)));
         }
     }
     Ok(unconfirmed)
@@ -160,7 +173,7 @@ pub(super) async fn newest(
     Query(After { after_txid }): Query<After>,
 ) -> ApiResult {
     list(&site, kind, &params.id, move |view, owner| {
-        let mut page = unconfirmed_page(view, owner, after_txid)?;
+        let mut page = unconfirmed_page(view, after_txid)?;
         page.extend(confirmed_page(view, owner, after_txid)?);
         Ok(page)
     })
@@ -183,8 +196,8 @@ pub(super) async fn unconfirmed(
     Extension(kind): Extension<Kind>,
     Path(params): Path<Params>,
 ) -> ApiResult {
-    list(&site, kind, &params.id, |view, owner| {
-        unconfirmed_page(view, owner, None)
+    list(&site, kind, &params.id, |view, _| {
+        unconfirmed_page(view, None)
     })
     .await
 }
@@ -205,19 +218,12 @@ async fn list<T: Serialize>(
     items: impl Fn(&View<'_>, PubkeyHash) -> Result<Vec<T>, RequestError> + Clone + Send + 'static,
 ) -> ApiResult {
     let subject = Subject::parse(site, kind, id)?;
-    read(site, move |view| {
-        let items = subject.owner(view)?.map(|owner| items(view, owner));
-        json(items.transpose()?.unwrap_or_default())
-    })
-    .await
+    let response = subject.read(site, move |view, owner| json(items(view, owner)?).map(Some));
+    response.await?.map_or_else(|| json([(); 0]), Ok)
 }
 
-fn unconfirmed_page(
-    view: &View<'_>,
-    owner: PubkeyHash,
-    last_seen: Option<Txid>,
-) -> Result<Vec<TxJson>, RequestError> {
-    let mut transactions = in_mempool(view, owner)?;
+fn unconfirmed_page(view: &View<'_>, last_seen: Option<Txid>) -> Result<Vec<TxJson>, RequestError> {
+    let mut transactions = in_mempool(view)?;
     if transactions.len() > 1 {
         let log = view.site.mempool_log.current();
         log.sort_newest_first(&mut transactions);
@@ -241,7 +247,8 @@ fn confirmed_page(
         before = view.branch.position(&txid)?.map(|at| (at.height, at.index));
         // Every confirmed transaction follows an unconfirmed one. After one that a reorg removed,
         // an empty page would pass for the end of the history.
-        if before.is_none() && !view.site.context.mempool.contains_blocking(txid) {
+        let is_listed = view.unconfirmed.iter().any(|it| it.0 == txid);
+        if before.is_none() && !is_listed && !view.site.context.mempool.contains_blocking(txid) {
             return Err(RequestError::not_found(format!(
                 "Transaction {txid} not found; request the first page again."
             )));
@@ -266,14 +273,13 @@ struct Utxo {
 
 /// Returns the coins of an address that no confirmed or unconfirmed transaction spends.
 fn unspent(view: &View<'_>, owner: PubkeyHash) -> Result<Vec<Utxo>, RequestError> {
-    let reader = view.site.reader();
-    let unconfirmed = in_mempool(view, owner)?;
+    let reader = &view.branch.reader;
+    let unconfirmed = in_mempool(view)?;
     let inputs = unconfirmed.iter().flat_map(|(_, tx)| &tx.inputs);
     let spent: HashSet<_> = inputs.map(|input| input.previous_output).collect();
     let mined = reader.address_coins(&owner)?;
     let heights = mined.iter().map(|(_, coin)| coin.height);
     let blocks = reader.block_times(&heights.sorted_unstable().collect_vec())?;
-    // A block is missing only after a reorg, for which the request is repeated.
     let mined = mined.into_iter().filter_map(|(outpoint, coin)| {
         let index = blocks.binary_search_by_key(&coin.height, |(height, ..)| *height);
         let (height, hash, time) = blocks[index.ok()?];
@@ -300,7 +306,7 @@ pub(super) async fn with_prefix(
     prefix: Option<Path<String>>,
 ) -> ApiResult {
     let prefix = prefix.map(|Path(prefix)| prefix).unwrap_or_default();
-    read(&site, move |view| {
+    read(&site, None, move |view| {
         let version = view.site.reader().spec().address_version;
         let mut found = Vec::new();
         for owner in view.branch.store.addresses(&prefix) {

@@ -82,7 +82,7 @@ pub(super) async fn status(
     Path(hash): Path<BlockHash>,
 ) -> ApiResult {
     let reader = site.reader();
-    let tip = reader.tip().hash;
+    let tip = reader.view().tip().hash;
     let height = reader.header_info(&hash).map(|info| info.height);
     let height = height.filter(|height| reader.ancestor(&tip, *height) == Some(hash));
     json(json!({
@@ -108,7 +108,7 @@ pub(super) async fn transactions(
             "Invalid start index {start}: expected a multiple of {TRANSACTIONS_PER_PAGE}."
         )));
     }
-    read(&site, move |view| {
+    read(&site, None, move |view| {
         let block = body_of(view.site.reader(), &hash)?;
         let mut page = Vec::new();
         for tx in from_index(&block, start)?
@@ -163,17 +163,16 @@ pub(super) async fn raw(State(site): State<Arc<Site>>, Path(hash): Path<BlockHas
 }
 
 pub(super) async fn hash_at(State(site): State<Arc<Site>>, Path(height): Path<u32>) -> ApiResult {
-    text(active_at(site.reader(), height)?)
+    text(active_at(&site.reader().view(), height)?)
 }
 
 pub async fn list(State(site): State<Arc<Site>>, height: Option<Path<u32>>) -> ApiResult {
     site.blocking(move |site| {
-        let reader = site.reader();
+        let reader = &site.reader().view();
         let first = match height {
             Some(Path(height)) => active_at(reader, height)?,
             None => reader.tip().hash,
         };
-        // Following the parents keeps the list on one branch during a reorg.
         let infos = std::iter::successors(reader.header_info(&first), |info| {
             reader.header_info(&info.header.prev_block)
         });
@@ -186,9 +185,9 @@ pub async fn list(State(site): State<Arc<Site>>, height: Option<Path<u32>>) -> A
 }
 
 pub(super) async fn tip_height(State(site): State<Arc<Site>>) -> ApiResult {
-    text(site.reader().tip().height)
+    text(site.reader().view().tip().height)
 }
 
 pub(super) async fn tip_hash(State(site): State<Arc<Site>>) -> ApiResult {
-    text(site.reader().tip().hash)
+    text(site.reader().view().tip().hash)
 }

@@ -1,9 +1,11 @@
 //! `/tx/…`: transactions, their merkle proofs and the spenders of their outputs.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use axum::response::IntoResponse;
+use itertools::Itertools;
 use quarry_core::primitives::{
     BlockHeader, Encode, MerkleProof, OutPoint, Transaction, Txid, sha256d,
 };
@@ -12,16 +14,17 @@ use serde_json::json;
 
 use super::ApiResult;
 use super::json::{Status, json, text};
-use super::view::{View, read};
+use super::view::{View, read, read_with, select};
 use crate::explorer::error::RequestError;
 use crate::explorer::site::Site;
+use crate::mempool::Pool;
 use crate::storage::TxPosition;
 
 pub(super) async fn transaction(
     State(site): State<Arc<Site>>,
     Path(txid): Path<Txid>,
 ) -> ApiResult {
-    read(&site, move |view| {
+    read(&site, Some(txid), move |view| {
         let (found, status) = view.find(&txid)?;
         json(view.describe(found, status)?)
     })
@@ -30,21 +33,21 @@ pub(super) async fn transaction(
 
 /// An unknown transaction is unconfirmed, as on Blockstream's server.
 pub(super) async fn status(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
-    read(&site, move |view| {
+    read(&site, Some(txid), move |view| {
         json(view.status(view.branch.position(&txid)?))
     })
     .await
 }
 
 pub(super) async fn hex(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
-    read(&site, move |view| {
+    read(&site, Some(txid), move |view| {
         text(hex::encode(view.find(&txid)?.0.tx.to_bytes()))
     })
     .await
 }
 
 pub(super) async fn raw(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
-    read(&site, move |view| {
+    read(&site, Some(txid), move |view| {
         Ok(view.find(&txid)?.0.tx.to_bytes().into_response())
     })
     .await
@@ -54,7 +57,7 @@ pub(super) async fn merkle_proof(
     State(site): State<Arc<Site>>,
     Path(txid): Path<Txid>,
 ) -> ApiResult {
-    read(&site, move |view| {
+    read(&site, Some(txid), move |view| {
         let (position, _, txids) = containing_block(view, &txid)?;
         let merkle = merkle_branch(txids, position.index as usize);
         json(json!({ "block_height": position.height, "merkle": merkle, "pos": position.index }))
@@ -66,7 +69,7 @@ pub(super) async fn merkle_block(
     State(site): State<Arc<Site>>,
     Path(txid): Path<Txid>,
 ) -> ApiResult {
-    read(&site, move |view| {
+    read(&site, Some(txid), move |view| {
         let (_, header, txids) = containing_block(view, &txid)?;
         let proof = MerkleProof::new(header, &txids, |other| *other == txid);
         text(hex::encode(proof.to_bytes()))
@@ -124,42 +127,45 @@ pub(super) async fn outspend(
     State(site): State<Arc<Site>>,
     Path((txid, vout)): Path<(Txid, u32)>,
 ) -> ApiResult {
-    read(&site, move |view| {
-        json(spends(view, vec![OutPoint { txid, vout }])?.pop())
-    })
-    .await
+    json(spends(&site, vec![OutPoint { txid, vout }]).await?.pop())
 }
 
 pub(super) async fn outspends(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
-    read(&site, move |view| {
-        let (found, _) = view.find(&txid)?;
-        let outpoints = (0..).zip(&found.tx.outputs);
-        let outpoints = outpoints.map(|(vout, _)| OutPoint { txid, vout });
-        json(spends(view, outpoints.collect())?)
-    })
-    .await
+    let (found, _) = read(&site, Some(txid), move |view| view.find(&txid)).await?;
+    let outpoints = (0..).take(found.tx.outputs.len());
+    let outpoints = outpoints.map(|vout| OutPoint { txid, vout }).collect();
+    json(spends(&site, outpoints).await?)
 }
 
-fn spends(view: &View<'_>, outpoints: Vec<OutPoint>) -> Result<Vec<Outspend>, RequestError> {
-    let mempool = &view.site.context.mempool;
-    let unconfirmed = mempool.spenders_blocking(outpoints.clone());
-    let in_mempool = |txid: Txid, outpoint: &OutPoint| {
-        let tx = mempool.get_blocking(txid)?;
-        let mut inputs = (0..).zip(&tx.inputs);
-        let (vin, _) = inputs.find(|(_, input)| input.previous_output == *outpoint)?;
-        Some((txid, vin, Status::UNCONFIRMED))
+async fn spends(site: &Arc<Site>, outpoints: Vec<OutPoint>) -> Result<Vec<Outspend>, RequestError> {
+    let spent = outpoints.clone();
+    let spenders = move |pool: &Pool| {
+        select(
+            pool,
+            spent.iter().filter_map(|it| pool.spender(it)).unique(),
+        )
     };
-    let describe = |(outpoint, unconfirmed): (&OutPoint, Option<Txid>)| {
-        let spender = match view.branch.spender(outpoint)? {
-            Some((txid, vin, position)) => Some((txid, vin, view.status(Some(position)))),
-            None => unconfirmed.and_then(|txid| in_mempool(txid, outpoint)),
+    read_with(site, spenders, move |view| {
+        let mut unconfirmed = HashMap::new();
+        for (txid, tx) in &view.unconfirmed {
+            let inputs = (0..).zip(&tx.inputs);
+            unconfirmed.extend(inputs.map(|(vin, input)| (input.previous_output, (*txid, vin))));
+        }
+        let describe = |outpoint| {
+            let spender = match view.branch.spender(outpoint)? {
+                Some((txid, vin, position)) => Some((txid, vin, view.status(Some(position)))),
+                None => unconfirmed
+                    .get(outpoint)
+                    .map(|(txid, vin)| (*txid, *vin, Status::UNCONFIRMED)),
+            };
+            Ok(Outspend {
+                spent: spender.is_some(),
+                spender: spender.map(|(txid, vin, status)| Spender { txid, vin, status }),
+            })
         };
-        Ok(Outspend {
-            spent: spender.is_some(),
-            spender: spender.map(|(txid, vin, status)| Spender { txid, vin, status }),
-        })
-    };
-    outpoints.iter().zip(unconfirmed).map(describe).collect()
+        outpoints.iter().map(describe).collect()
+    })
+    .await
 }
 
 #[cfg(test)]

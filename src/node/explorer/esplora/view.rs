@@ -6,77 +6,85 @@ use std::time::Duration;
 use quarry_core::primitives::{Transaction, Txid};
 use tokio::time::{Instant, sleep};
 
-use super::ApiResult;
 use super::json::{Status, TxJson};
 use crate::explorer::error::RequestError;
 use crate::explorer::index::{Branch, Scope};
 use crate::explorer::site::Site;
 use crate::explorer::spent::spent_outputs;
+use crate::mempool::Pool;
 use crate::storage::{IndexedTx, TxPosition};
 
-/// Time that a request waits for the index and for a stable tip before it fails with 503.
+/// Time that a request waits for the index and the mempool before it fails with 503.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Delay before a request is repeated because the tip changed.
-const RETRY_DELAY: Duration = Duration::from_millis(2);
+/// How often it checks whether they are ready.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// Mempool transactions.
+pub(super) type Unconfirmed = Vec<(Txid, Arc<Transaction>)>;
 
 /// What an endpoint reads from.
 pub(super) struct View<'a> {
     pub(super) site: &'a Site,
     pub(super) branch: &'a Branch,
+    /// The mempool transactions that the endpoint has selected.
+    pub(super) unconfirmed: Unconfirmed,
 }
 
-/// Runs `work` with the index at the active tip. If the tip changes meanwhile, `work` runs again:
-/// otherwise a transaction on its way between the mempool and a block could be missing from both,
-/// and a wallet would take it for evicted.
-pub(super) async fn read(
+/// Returns those of `txids` that are in the mempool.
+pub(super) fn select(pool: &Pool, txids: impl IntoIterator<Item = Txid>) -> Unconfirmed {
+    let get = |txid| Some((txid, Arc::clone(pool.get(&txid)?)));
+    txids.into_iter().filter_map(get).collect()
+}
+
+/// [`read_with`] for an endpoint that needs at most one mempool transaction.
+pub(super) async fn read<T: Send + 'static>(
     site: &Arc<Site>,
-    work: impl Fn(&View<'_>) -> ApiResult + Clone + Send + 'static,
-) -> ApiResult {
+    txid: Option<Txid>,
+    work: impl Fn(&View<'_>) -> Result<T, RequestError> + Clone + Send + 'static,
+) -> Result<T, RequestError> {
+    read_with(site, move |pool| select(pool, txid), work).await
+}
+
+/// Runs `work` with the chain, the index and the mempool's transactions `wanted` at one tip.
+/// Otherwise a transaction on its way between the mempool and a block could be missing from both,
+/// and a wallet would take it for evicted.
+pub(super) async fn read_with<T: Send + 'static>(
+    site: &Arc<Site>,
+    wanted: impl Fn(&Pool) -> Unconfirmed + Clone + Send + 'static,
+    work: impl Fn(&View<'_>) -> Result<T, RequestError> + Clone + Send + 'static,
+) -> Result<T, RequestError> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let branch = site.index.synced(Scope::ActiveChain, deadline).await?;
-        let work = work.clone();
-        let attempt = site.blocking(move |site| {
-            let branch = &branch;
-            Ok(View { site, branch }.attempt(work))
-        });
-        match attempt.await? {
-            Ok(result) => return result,
-            Err(reason) if Instant::now() + RETRY_DELAY >= deadline => {
-                return Err(RequestError::unavailable(reason));
+        let (wanted, work) = (wanted.clone(), work.clone());
+        let if_loaded = move |pool: &Pool| pool.is_loaded().then(|| wanted(pool));
+        let mut reason = "The node is starting or stopping";
+        if let Some((Some(unconfirmed), chain)) =
+            site.context.mempool.query_with_view(if_loaded).await
+        {
+            let index = site.index.synced(Scope::ActiveChain, deadline).await?;
+            let done = site.blocking(move |site| {
+                let result = index.at(chain).transpose().map(|branch| {
+                    work(&View {
+                        site,
+                        branch: &branch?,
+                        unconfirmed,
+                    })
+                });
+                result.filter(|_| !index.store.is_corrupt()).transpose()
+            });
+            if let Some(result) = done.await? {
+                return Ok(result);
             }
-            Err(_) => sleep(RETRY_DELAY).await,
+            reason = "The index is being rebuilt";
         }
+        if Instant::now() + POLL_INTERVAL >= deadline {
+            return Err(RequestError::unavailable(reason));
+        }
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 impl View<'_> {
-    /// Returns the result of `work`, or the reason why it cannot be trusted.
-    fn attempt(&self, work: impl Fn(&Self) -> ApiResult) -> Result<ApiResult, &'static str> {
-        const CHANGING: &str = "The chain is changing too quickly";
-        let reader = self.site.reader();
-        let changes = reader.tip_change_count();
-        if reader.tip().hash != self.branch.tip.hash {
-            return Err(CHANGING);
-        }
-        let has_mempool = || self.site.context.mempool.info_blocking();
-        let was_loaded = has_mempool().is_some_and(|info| info.is_loaded);
-        let result = work(self);
-        if !was_loaded || has_mempool().is_none() {
-            return Err("The node is starting or stopping");
-        }
-        if self.branch.store.is_corrupt() {
-            return Err("The index is being rebuilt");
-        }
-        // The database moves to a new tip shortly before the block index does.
-        match reader.coin_stats() {
-            Ok(stats) if stats.tip != self.branch.tip.hash => Err(CHANGING),
-            Ok(_) if reader.tip_change_count() != changes => Err(CHANGING),
-            Ok(_) => Ok(result),
-            Err(error) => Ok(Err(error.into())),
-        }
-    }
-
     /// Returns the status of a transaction at `position`, or of an unconfirmed one.
     pub(super) fn status(&self, position: Option<TxPosition>) -> Status {
         Status::of(position.and_then(|at| self.site.reader().header_info(&at.block)))
@@ -88,8 +96,8 @@ impl View<'_> {
         let found = match position {
             Some(_) => self.branch.store.transaction(txid)?,
             None => {
-                let tx = self.site.context.mempool.get_blocking(*txid);
-                tx.map(|tx| unindexed(&tx))
+                let found = self.unconfirmed.iter().find(|it| it.0 == *txid);
+                found.map(|(_, tx)| unindexed(tx))
             }
         };
         let found = found

@@ -14,10 +14,21 @@ use crate::storage::{AddressEntry, AddressTotals, IndexStore, StorageError, TxPo
 pub(in crate::explorer) struct Branch {
     pub(in crate::explorer) store: Arc<IndexStore>,
     pub(in crate::explorer) tip: Tip,
-    pub(super) reader: ChainReader,
+    pub(in crate::explorer) reader: ChainReader,
 }
 
 impl Branch {
+    /// Returns the index as seen from the tip of `view`, unless it lacks that block.
+    pub(in crate::explorer) fn at(&self, view: ChainReader) -> Result<Option<Self>, StorageError> {
+        let tip = view.tip();
+        let is_indexed = tip == self.tip || self.store.has_chain(&tip.hash)?;
+        Ok(is_indexed.then(|| Self {
+            store: Arc::clone(&self.store),
+            tip,
+            reader: view,
+        }))
+    }
+
     fn contains(&self, position: &TxPosition) -> bool {
         self.reader.ancestor(&self.tip.hash, position.height) == Some(position.block)
     }

@@ -18,7 +18,7 @@ pub(in crate::explorer) fn output_of(coin: &Coin) -> TxOut {
 }
 
 /// Indexes the blocks of `branch` that are missing, lowest first. Calls `proceed` with the height
-/// of each. Returns `false` if `proceed` or a reorg ended the work early.
+/// of each. Returns `false` if `proceed` or a missing block ended the work early.
 pub(super) fn index_branch(
     branch: &Branch,
     mut proceed: impl FnMut(u32) -> bool,
@@ -42,8 +42,7 @@ pub(super) fn index_branch(
     Ok(true)
 }
 
-/// Indexes a block whose parent is indexed. Returns `false` if the block has been disconnected,
-/// which deletes its undo data.
+/// Indexes a block whose parent is indexed. Returns `false` if it or its undo data is missing.
 fn index_connected(branch: &Branch, hash: BlockHash, height: u32) -> Result<bool, StorageError> {
     let (Some(block), Some(undo)) = (branch.reader.block(&hash)?, branch.reader.undo(&hash)?)
     else {

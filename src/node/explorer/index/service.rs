@@ -1,7 +1,7 @@
 //! [`Index`]: the task that opens and fills the index, and the handle that waits for it.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ pub(in crate::explorer) enum Scope {
 enum Outcome {
     /// The index covers this tip. Only the task keeps the database open.
     Complete(Weak<IndexStore>, Tip),
-    /// A reorg or the shutdown ended the pass.
+    /// The shutdown, or a block that is missing, ended the pass.
     Interrupted,
     Failed,
 }
@@ -46,6 +46,8 @@ pub(in crate::explorer) struct Index {
     /// The number of passes requested so far.
     requested: watch::Sender<u64>,
     wants_side_branches: AtomicBool,
+    /// The chain's count of side changes that the open index covers, or `u64::MAX`.
+    side_changes: AtomicU64,
     /// The latest pass, and the number of requests that preceded its start.
     finished: watch::Sender<(u64, Outcome)>,
     /// The height being indexed, for progress messages.
@@ -65,9 +67,16 @@ impl Index {
             cancel,
             requested: watch::Sender::new(0),
             wants_side_branches: AtomicBool::new(false),
+            side_changes: AtomicU64::new(u64::MAX),
             finished: watch::Sender::new((0, Outcome::Interrupted)),
             height: AtomicU32::new(0),
         }
+    }
+
+    /// Returns the index if it is open and covers the tip.
+    pub(in crate::explorer) fn current(&self) -> Option<Branch> {
+        let latest = self.branch_of(&self.finished.borrow().1);
+        latest.filter(|branch| branch.tip == self.reader.view().tip())
     }
 
     /// Waits until the index covers a tip that was active during this call.
@@ -77,11 +86,7 @@ impl Index {
         deadline: Instant,
     ) -> Result<Branch, RequestError> {
         let mut finished = self.finished.subscribe();
-        let latest = self.branch_of(&finished.borrow().1);
-        if let Some(branch) = latest
-            && scope == Scope::ActiveChain
-            && branch.tip.hash == self.reader.tip().hash
-        {
+        if let Some(branch) = self.current().filter(|_| scope == Scope::ActiveChain) {
             return Ok(branch);
         }
         while Instant::now() < deadline {
@@ -177,14 +182,16 @@ impl Index {
         let store = match slot {
             Some(store) => store,
             None => {
+                self.side_changes.store(u64::MAX, Ordering::Relaxed);
                 let id = self.reader.spec().chain_id();
                 slot.insert(Arc::new(IndexStore::open(self.dir.as_deref(), &id)?))
             }
         };
+        let view = self.reader.view();
         let branch = Branch {
             store: Arc::clone(store),
-            tip: self.reader.tip(),
-            reader: self.reader.clone(),
+            tip: view.tip(),
+            reader: view,
         };
         let is_running = || !self.cancel.is_cancelled();
         let proceed = |height| {
@@ -194,7 +201,9 @@ impl Index {
         if !index_branch(&branch, proceed)? {
             return Ok(Outcome::Interrupted);
         }
-        if side_branches {
+        // A year leaves tens of thousands of stale blocks, too many to check for each page.
+        let changes = self.reader.side_changes();
+        if side_branches && self.side_changes.swap(changes, Ordering::Relaxed) != changes {
             index_side_branches(&branch, is_running)?;
         }
         Ok(Outcome::Complete(Arc::downgrade(store), branch.tip))

@@ -59,8 +59,9 @@ pub(super) async fn address(
     site.blocking(move |site| {
         let owner = address.pubkey_hash();
         let delta = site.context.mempool.address_delta_blocking(owner);
-        let reader = site.reader();
-        let coins = reader.address_sum(&owner)?;
+        let reader = &site.reader().view();
+        let coins =
+            indexed_sum(site, reader, owner).map_or_else(|| reader.address_sum(&owner), Ok)?;
         // Fetch one extra entry to detect whether there is another page.
         let mut listed = reader.history_before(&owner, before, PAGE_SIZE + 1)?;
         let has_more = listed.len() > PAGE_SIZE;
@@ -120,6 +121,17 @@ pub(super) async fn address(
     .await
 }
 
+/// Returns the number and the value of an address's coins without reading them, if the index is ready.
+fn indexed_sum(site: &Site, view: &ChainReader, owner: PubkeyHash) -> Option<(usize, u128)> {
+    let branch = site.index.current()?.at(view.clone()).ok()??;
+    let totals = branch.totals(&owner, None).ok()?;
+    let count = totals
+        .funded_txo_count
+        .checked_sub(totals.spent_txo_count)?;
+    let units = totals.funded_txo_sum.checked_sub(totals.spent_txo_sum)?;
+    Some((usize::try_from(count).ok()?, units))
+}
+
 /// A confirmed transaction's effect on an address's balance, in satoshis.
 struct BalanceChange {
     height: u32,
@@ -140,8 +152,7 @@ impl BalanceChange {
     }
 }
 
-/// Computes each listed transaction's effect on `owner`. Skips transactions whose block has just
-/// been disconnected.
+/// Computes each listed transaction's effect on `owner`.
 fn balance_changes(
     reader: &ChainReader,
     owner: PubkeyHash,

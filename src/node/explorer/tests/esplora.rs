@@ -340,3 +340,36 @@ fn recent_lists_the_last_ten_arrivals_even_after_their_block() {
     });
     assert_eq!(site.api("/mempool/recent"), Value::from_iter(expected));
 }
+
+/// A wallet would take a payment that is in neither the chain nor the mempool for evicted.
+#[test]
+fn payment_is_listed_once_while_it_moves_between_the_mempool_and_a_block() {
+    let site = Site::new();
+    let coin = coinbase_coin(&site.mine(&[]));
+    let tx = pay(1, &[coin], &[(2, 50 * COIN - 700)]);
+    let (block, chain) = (site.mine(&[&tx]).hash(), site.chain.handle());
+    let (owner, expected) = (address_of(2), [tx.txid().to_string()]);
+    std::thread::scope(|scope| {
+        for round in 0..40 {
+            let change = scope.spawn(move || match round % 2 {
+                0 => chain.invalidate_block_blocking(block),
+                _ => chain.reconsider_block_blocking(block),
+            });
+            for list in ["utxo", "txs"] {
+                assert_eq!(
+                    txids(&site.api(&format!("/address/{owner}/{list}"))),
+                    expected
+                );
+            }
+            assert_eq!(
+                site.api(&format!("/tx/{}/outspend/0", coin.txid))["txid"],
+                expected[0]
+            );
+            change.join().unwrap().unwrap();
+        }
+    });
+    assert!(
+        site.section(&format!("/address/{owner}"), "summary")
+            .contains("49.999993 in 1 unspent output")
+    );
+}

@@ -179,3 +179,13 @@ fn index_that_cannot_be_opened_fails_only_its_requests_until_it_can() {
     fs::remove_file(dir.path().join("index")).unwrap();
     assert_eq!(received(&site, 1), (3, 150 * COIN));
 }
+
+#[test]
+fn stale_block_is_indexed_after_an_earlier_pass_over_the_side_branches() {
+    let site = Site::new();
+    let parent = site.mine(&[]).header.prev_block;
+    for salt in 1..=3 {
+        let txid = site.mine_on(parent, &[], salt).transactions[0].txid();
+        assert_eq!(site.indexed(&format!("/tx/{txid}")).status, 200);
+    }
+}

@@ -207,6 +207,10 @@ impl Pool {
         self.graph.get(txid).map(|entry| &entry.tx)
     }
 
+    pub(crate) const fn is_loaded(&self) -> bool {
+        self.is_loaded
+    }
+
     /// Returns the details of a mempool transaction.
     pub fn entry(&self, txid: &Txid) -> Option<EntryInfo> {
         self.graph.get(txid).map(Entry::info)

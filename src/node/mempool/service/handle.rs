@@ -9,7 +9,7 @@ use quarry_core::primitives::{
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::chain::Clock;
+use crate::chain::{ChainReader, Clock};
 use crate::mempool::addresses::AddressDelta;
 use crate::mempool::block_assembly::TemplateTransactions;
 use crate::mempool::entry::EntryInfo;
@@ -106,6 +106,7 @@ pub(crate) type SaveResult = Result<(PathBuf, Option<String>), String>;
 
 /// A read-only closure that runs on the mempool thread.
 type Query = Box<dyn FnOnce(&Pool) + Send>;
+type QueryWithView = Box<dyn FnOnce(&Pool, ChainReader) + Send>;
 
 /// How to process a batch of transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -135,6 +136,8 @@ pub(in crate::mempool) enum Command {
     Submit(BatchRequest),
     /// Run a read-only query.
     Query(Query),
+    /// The same, with a view of the chain at the mempool's tip.
+    QueryWithView(QueryWithView),
     /// Change state that no event reports.
     Update(Box<dyn FnOnce(&mut Pool) + Send>),
     /// Add to a transaction's fee delta.
@@ -377,16 +380,19 @@ impl MempoolHandle {
         self.update_blocking(|pool| pool.last_template())
     }
 
-    /// Returns the mempool transaction, if any, that spends each outpoint, or `None` once the
-    /// mempool has stopped.
-    pub(crate) fn spending_transactions_blocking(
+    /// Runs `query` on the mempool thread, and also returns a [view](ChainReader::view) of the chain at the
+    /// mempool's tip. No transaction is then on its way between the two.
+    pub(crate) async fn query_with_view<T: Send + 'static>(
         &self,
-        outpoints: Vec<OutPoint>,
-    ) -> Option<Vec<Option<Arc<Transaction>>>> {
-        self.query_blocking(move |pool| {
-            let spender = |outpoint| pool.get(&pool.spender(outpoint)?).cloned();
-            outpoints.iter().map(spender).collect()
-        })
+        query: impl FnOnce(&Pool) -> T + Send + 'static,
+    ) -> Option<(T, ChainReader)> {
+        let (reply, response) = oneshot::channel();
+        let query = move |pool: &Pool, view| drop(reply.send((query(pool), view)));
+        self.commands
+            .send(Command::QueryWithView(Box::new(query)))
+            .await
+            .ok()?;
+        response.await.ok()
     }
 
     /// Runs `query` on the mempool thread. Returns `None` once the thread has stopped.

@@ -15,7 +15,7 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use accept::Acceptor;
 use batch::{Batch, BatchItem, Origin, ScriptVerifier, fetch_coins, parents_first};
@@ -48,6 +48,8 @@ const COMMAND_QUEUE: usize = 64;
 /// Number and length of the waits for chain events when the chain's tip is ahead of the mempool's.
 const CATCH_UP_TRIES: u32 = 100;
 const CATCH_UP_WAIT: Duration = Duration::from_millis(2);
+/// How long a query with a view waits for the events of a deep reorg, which are read from disk.
+const REORG_WAIT: Duration = Duration::from_secs(10);
 
 /// [`Pool::revalidate`] or [`Pool::readmit`].
 type Step = fn(&mut Pool, &ChainView<'_>, u64, &mut dyn FnMut(&Candidate) -> Result<(), RuleError>);
@@ -364,6 +366,11 @@ impl Task {
                 self.publish();
                 query(&self.pool);
             }
+            Command::QueryWithView(query) => {
+                let view = self.finish_reorg().await?;
+                self.publish();
+                query(&self.pool, view);
+            }
             Command::Prioritise(txid, delta, reply) => {
                 self.catch_up().await?;
                 let result = self.pool.prioritise(txid, delta);
@@ -390,12 +397,14 @@ impl Task {
 
     /// Applies all published chain events. If the chain's tip is still ahead, waits briefly for its
     /// events: a transaction validated against one tip but attributed to another could invalidate a
-    /// block template.
-    async fn catch_up(&mut self) -> Result<(), MempoolError> {
+    /// block template. Returns the chain at the tip that the mempool has reached.
+    async fn catch_up(&mut self) -> Result<ChainReader, MempoolError> {
         for _ in 0..CATCH_UP_TRIES {
             self.drain()?;
-            if self.pool.tip() == self.reader.tip().hash && !self.pool.needs_revalidation() {
-                return Ok(());
+            let view = self.reader.view();
+            let tips = [view.tip().hash, self.reader.tip().hash];
+            if tips == [self.pool.tip(); 2] && !self.pool.needs_revalidation() {
+                return Ok(view);
             }
             if let Ok(event) = tokio::time::timeout(CATCH_UP_WAIT, self.events.next()).await {
                 self.on_event(event)?;
@@ -404,7 +413,22 @@ impl Task {
         // Blocks are arriving faster than the mempool can follow, as in IBD, or a long reorg is in
         // progress. Anything validated now is corrected by later events, which cover every block
         // that was ever on the active chain.
-        Ok(())
+        Ok(self.reader.view())
+    }
+
+    /// Like [`Self::catch_up`], but also waits until the mempool has the transactions of the blocks
+    /// that the view has lost.
+    async fn finish_reorg(&mut self) -> Result<ChainReader, MempoolError> {
+        let start = Instant::now();
+        loop {
+            let view = self.catch_up().await?;
+            let tip = view.header_info(&self.pool.tip());
+            let is_done =
+                tip.is_some_and(|it| it.in_active_chain) && !self.pool.needs_revalidation();
+            if is_done || start.elapsed() >= REORG_WAIT {
+                return Ok(view);
+            }
+        }
     }
 
     fn drain(&mut self) -> Result<(), MempoolError> {
@@ -425,7 +449,7 @@ impl Task {
                 self.orphans.orphanage.clear();
                 self.revision += 1;
                 self.pool.request_full_revalidation();
-                return self.revalidate();
+                return self.revalidate(&self.reader.view());
             }
         };
         let event = match &*event {
@@ -452,14 +476,13 @@ impl Task {
                 self.orphans.after_disconnect(block);
             }
             ChainEvent::TipChanged { hash, .. } => {
-                // Revalidate only at the latest tip. Otherwise the chain may be midway through
-                // another reorg, and a transaction would be dropped for lacking a coin that later
-                // blocks restore. Another `TipChanged` will follow.
-                let is_latest = *hash == self.reader.tip().hash;
+                // Revalidate only at the latest tip. Otherwise another `TipChanged` will follow.
+                let view = self.reader.view();
+                let is_latest = *hash == view.tip().hash;
                 if is_latest && self.pool.needs_revalidation() {
-                    self.revalidate()?;
+                    self.revalidate(&view)?;
                 } else if is_latest && self.pool.has_deferred() {
-                    self.readmit()?;
+                    self.run_revalidation(&view, Pool::readmit)?;
                 }
                 let now = (self.clock)();
                 self.pool.expire(now);
@@ -472,35 +495,19 @@ impl Task {
         Ok(())
     }
 
-    fn revalidate(&mut self) -> Result<(), MempoolError> {
-        let (moves, tip) = (self.reader.tip_change_count(), self.reader.tip());
-        let spec = self.reader.spec();
+    fn revalidate(&mut self, view: &ChainReader) -> Result<(), MempoolError> {
+        let (spec, tip) = (view.spec(), view.tip());
         self.pool
             .prepare_revalidation(spec, tip.height, tip.median_time_past, (self.clock)());
-        self.run_revalidation(moves, &tip, Pool::revalidate)
+        self.run_revalidation(view, Pool::revalidate)
     }
 
-    fn readmit(&mut self) -> Result<(), MempoolError> {
-        let (moves, tip) = (self.reader.tip_change_count(), self.reader.tip());
-        self.run_revalidation(moves, &tip, Pool::readmit)
-    }
-
-    /// Runs `step` against `tip`. `moves` is the chain's tip change counter, read before `tip`. If
-    /// the tip changes while the coins are read, the transactions stay queued until that change's
-    /// `TipChanged` event.
-    fn run_revalidation(&mut self, moves: u64, tip: &Tip, step: Step) -> Result<(), MempoolError> {
+    fn run_revalidation(&mut self, reader: &ChainReader, step: Step) -> Result<(), MempoolError> {
         let wanted = self.pool.outpoints_for_revalidation();
-        let coins = read_coins(&self.reader, wanted).map_err(MempoolError::Storage)?;
-        // Check the database's tip first: it is updated before the block index, which holds the
-        // counter.
-        let stats = self.reader.coin_stats();
-        let read = stats.map_err(|error| MempoolError::Storage(error.to_string()))?;
-        if read.tip != tip.hash || self.reader.tip_change_count() != moves {
-            return Ok(());
-        }
-        let (reader, cache) = (&self.reader, self.chain.signature_cache());
+        let coins = read_coins(reader, wanted).map_err(MempoolError::Storage)?;
+        let cache = self.chain.signature_cache();
         let median_time_at = |height| reader.median_time_at(height);
-        let view = view(reader, tip, &coins, &median_time_at);
+        let view = view(reader, &reader.tip(), &coins, &median_time_at);
         step(&mut self.pool, &view, (self.clock)(), &mut |candidate| {
             verify_once(cache, candidate.txid(), candidate.script_checks())
         });

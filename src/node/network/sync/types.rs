@@ -352,7 +352,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ibd_requires_validated_headers() {
+    fn released_ibd_predicate_keeps_its_meaning() {
         let (height, target) = (10, 10 + IBD_THRESHOLD);
         let more = target + 1;
         assert!(!SyncState::Blocks { height, target }.is_initial_block_download());

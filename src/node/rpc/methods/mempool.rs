@@ -8,10 +8,9 @@ use quarry_core::primitives::{Amount, Encode, OutPoint, Txid};
 use serde_json::{Map, Value, json};
 
 use crate::mempool::{EntryInfo, ImportOptions, MempoolInfo, OrphanInfo};
-use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::error::{RpcError, code, db_read, stopped};
 use crate::rpc::json::amount::{amount, signed_amount};
 use crate::rpc::json::core_types::WEIGHT;
-use crate::rpc::methods::consistent_read::read_at_tip;
 use crate::rpc::results::{DecimalAmount, GetMempoolInfo, SpenderEntry};
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{
@@ -199,10 +198,6 @@ pub(crate) static METHODS: &[Method] = &[
     },
 ];
 
-fn stopped() -> RpcError {
-    RpcError::new(code::MISC_ERROR, "the node is shutting down")
-}
-
 fn getmempoolinfo(call: &Call<'_>) -> RpcResult {
     let info: MempoolInfo = call.context.mempool.info_blocking().ok_or_else(stopped)?;
     Ok(json!(GetMempoolInfo {
@@ -328,33 +323,33 @@ fn gettxspendingprevout(call: &Call<'_>) -> RpcResult {
     let options = call.args.options("options")?;
     let mempool_only = options.boolean("mempool_only").unwrap_or(true);
     let with_hex = options.boolean("return_spending_tx").unwrap_or(false);
-    let (reader, mempool) = (call.context.reader(), &call.context.mempool);
-    // A reorg between the two lookups could move a spender from the chain to the mempool.
-    read_at_tip(reader, |_| {
-        let unconfirmed = mempool.spending_transactions_blocking(outpoints.clone());
-        let mut lines = Vec::with_capacity(outpoints.len());
-        for (outpoint, unconfirmed) in outpoints.iter().zip(unconfirmed.ok_or_else(stopped)?) {
-            call.check_cancelled()?;
-            let (spender, blockhash) = match unconfirmed {
-                Some(tx) => (Some(tx), None),
-                None if mempool_only => (None, None),
-                None => {
-                    let (tx, block) = db_read(reader.spender(outpoint))?.unzip();
-                    (tx.map(Arc::new), block)
-                }
-            };
-            lines.push(SpenderEntry {
-                txid: outpoint.txid,
-                vout: outpoint.vout,
-                spendingtxid: spender.as_ref().map(|tx| tx.txid()),
-                spendingtx: spender
-                    .filter(|_| with_hex)
-                    .map(|tx| hex::encode(tx.to_bytes())),
-                blockhash,
-            });
-        }
-        Ok(json!(lines))
-    })
+    let wanted = outpoints.clone();
+    let (unconfirmed, reader) = call.context.mempool_and_view(move |pool| {
+        let spender = |outpoint| pool.get(&pool.spender(outpoint)?).cloned();
+        wanted.iter().map(spender).collect::<Vec<_>>()
+    })?;
+    let mut lines = Vec::with_capacity(outpoints.len());
+    for (outpoint, unconfirmed) in outpoints.iter().zip(unconfirmed) {
+        call.check_cancelled()?;
+        let (spender, blockhash) = match unconfirmed {
+            Some(tx) => (Some(tx), None),
+            None if mempool_only => (None, None),
+            None => {
+                let found = db_read(reader.spender(outpoint))?;
+                found.map(|it| (Arc::new(it.tx), it.block)).unzip()
+            }
+        };
+        lines.push(SpenderEntry {
+            txid: outpoint.txid,
+            vout: outpoint.vout,
+            spendingtxid: spender.as_ref().map(|tx| tx.txid()),
+            spendingtx: spender
+                .filter(|_| with_hex)
+                .map(|tx| hex::encode(tx.to_bytes())),
+            blockhash,
+        });
+    }
+    Ok(json!(lines))
 }
 
 fn outpoint(value: &Value) -> Result<OutPoint, RpcError> {

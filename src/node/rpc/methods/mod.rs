@@ -4,7 +4,6 @@
 //! in their help.
 
 pub(crate) mod blockchain;
-pub(crate) mod consistent_read;
 pub(crate) mod control;
 pub(crate) mod generating;
 pub(crate) mod mempool;

@@ -68,7 +68,6 @@ fn failure(error: SnapshotError) -> RpcError {
         SnapshotError::Unusable { .. }
         | SnapshotError::NoClock(_)
         | SnapshotError::Restoring(_)
-        | SnapshotError::ChainMoves
         | SnapshotError::Io { .. } => code::MISC_ERROR,
     };
     RpcError::new(code, error.to_string())

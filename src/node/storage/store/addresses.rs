@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quarry_core::primitives::{Coin, OutPoint, PubkeyHash, Txid};
-use rocksdb::{Direction, IteratorMode, PrefixRange, ReadOptions};
+use rocksdb::{Direction, IteratorMode, PrefixRange};
 
 use super::{Entry, Store};
 use crate::storage::codec;
@@ -23,7 +23,7 @@ impl Store {
     /// A wallet asks about thousands of unused addresses, and a seek reads every level-0 file. The
     /// predicate therefore remembers the empty range of addresses that each seek has passed.
     pub(crate) fn history_filter(&self) -> impl FnMut(&PubkeyHash) -> bool {
-        let mut options = ReadOptions::default();
+        let mut options = self.read_options();
         options.set_max_skippable_internal_keys(MAX_SKIPPED_ENTRIES);
         let column = self.column(column::ADDRESS_HISTORY);
         let mut entries = self.db.raw_iterator_cf_opt(column, options);
@@ -106,15 +106,24 @@ impl Store {
         before: Option<(u32, u32)>,
         count: usize,
     ) -> Result<Vec<HistoryEntry>, StorageError> {
+        self.each_history_before(hash, before).take(count).collect()
+    }
+
+    /// Like [`Self::history_before`], without a limit.
+    pub(crate) fn each_history_before(
+        &self,
+        hash: &PubkeyHash,
+        before: Option<(u32, u32)>,
+    ) -> impl Iterator<Item = Result<HistoryEntry, StorageError>> + use<'_> {
         let (height, index) = before.unwrap_or((u32::MAX, u32::MAX));
         let last = keys::address_history(hash, height, index);
         let start = IteratorMode::From(&last, Direction::Reverse);
         self.address_entries(column::ADDRESS_HISTORY, hash, start)
             .map(|entry| history_entry(&entry?))
             // The seek is inclusive, so skip the entry at `before` itself.
-            .filter(|entry| !matches!(entry, Ok((at, index, _)) if before == Some((*at, *index))))
-            .take(count)
-            .collect()
+            .filter(
+                move |entry| !matches!(entry, Ok((at, index, _)) if before == Some((*at, *index))),
+            )
     }
 
     /// Counts the transactions in an address's history by scanning them in constant memory.

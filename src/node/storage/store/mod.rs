@@ -5,10 +5,11 @@ mod addresses;
 mod archive;
 mod checkpoint;
 mod repair;
+mod snapshot;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 pub(crate) use active_blocks::StoredBlock;
 pub use addresses::HistoryEntry;
@@ -62,7 +63,9 @@ type Entry = (Box<[u8]>, Vec<u8>);
 
 /// The database of one network.
 pub struct Store {
-    db: DB,
+    db: Arc<DB>,
+    /// Set by [`Store::snapshot`].
+    snapshot: Option<Arc<snapshot::OwnedSnapshot>>,
     path: PathBuf,
     /// `None` for a database that is opened for inspection or repair.
     write_buffers: Option<WriteBuffers>,
@@ -89,10 +92,8 @@ impl Store {
         let db = DB::open_cf_descriptors(&options, path, columns)
             .map_err(|error| StorageError::from_open(error, path))?;
         let store = Self {
-            db,
             write_buffers,
-            read_failure: OnceLock::new(),
-            path: path.to_owned(),
+            ..Self::from_db(db, path)
         };
         store.resize_buffers();
         store.check_identity(id, spec)?;
@@ -215,7 +216,7 @@ impl Store {
 
     fn get(&self, column: &'static str, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.db
-            .get_cf(self.column(column), key)?
+            .get_cf_opt(self.column(column), key, &self.read_options())?
             .map(|entry| checksum::verify_owned(column, key, entry))
             .transpose()
     }
@@ -453,9 +454,10 @@ impl Store {
             return Ok(Vec::new());
         }
         let keys: Vec<_> = outpoints.iter().map(keys::outpoint).collect();
-        let entries = self
-            .db
-            .batched_multi_get_cf(self.column(column::COINS), &keys, false);
+        let options = self.read_options();
+        let entries =
+            self.db
+                .batched_multi_get_cf_opt(self.column(column::COINS), &keys, false, &options);
         entries
             .into_iter()
             .zip(&keys)
@@ -472,8 +474,18 @@ impl Store {
 
     /// Iterates over the UTXO set.
     pub fn all_coins(&self) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
-        let start = IteratorMode::Start;
-        self.entries(column::COINS, start).map(|entry| {
+        self.coins_of(self.snapshot())
+    }
+
+    /// Iterates over the UTXO set of a snapshot of this database.
+    pub(crate) fn coins_of(
+        &self,
+        snapshot: Self,
+    ) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
+        let entries =
+            self.entries_with(column::COINS, snapshot.read_options(), IteratorMode::Start);
+        entries.map(move |entry| {
+            let _outlives_iterator = &snapshot;
             let (key, value) = entry?;
             let outpoint = keys::parse_outpoint(&key).ok_or_else(|| {
                 StorageError::corrupt(column::COINS, &key, "not an outpoint".into())
@@ -516,8 +528,17 @@ impl Store {
         keys: B,
         start: IteratorMode<'_>,
     ) -> impl Iterator<Item = Result<Entry, StorageError>> + use<'s, B> {
-        let mut options = ReadOptions::default();
+        let mut options = self.read_options();
         options.set_iterate_range(keys);
+        self.entries_with(column, options, start)
+    }
+
+    fn entries_with<'s>(
+        &'s self,
+        column: &'static str,
+        options: ReadOptions,
+        start: IteratorMode<'_>,
+    ) -> impl Iterator<Item = Result<Entry, StorageError>> + use<'s> {
         let entries = self.db.iterator_cf_opt(self.column(column), options, start);
         entries.map(move |entry| {
             let (key, entry) = entry?;

@@ -428,9 +428,10 @@ impl Store {
         Ok((found, total))
     }
 
-    fn from_db(db: DB, path: &Path) -> Self {
+    pub(super) fn from_db(db: impl Into<Arc<DB>>, path: &Path) -> Self {
         Self {
-            db,
+            db: db.into(),
+            snapshot: None,
             write_buffers: None,
             read_failure: OnceLock::new(),
             path: path.to_owned(),

@@ -221,14 +221,16 @@ impl History {
 
 /// Appends lines, after terminating a line that a crash or a full disk has torn.
 fn append_to(mut file: File, lines: &[u8], fsync: bool) -> std::io::Result<()> {
-    let mut last = [b'\n'];
-    if let Some(position) = file.metadata()?.len().checked_sub(1) {
+    let (mut last, size) = ([b'\n'], file.metadata()?.len());
+    if let Some(position) = size.checked_sub(1) {
         file.seek(SeekFrom::Start(position))?;
         file.read_exact(&mut last)?;
     }
     if last != [b'\n'] {
         file.write_all(b"\n")?;
     }
-    file.write_all(lines)?;
+    // The caller writes all lines again, so those that did fit would be duplicates.
+    file.write_all(lines)
+        .inspect_err(|_| drop(file.set_len(size)))?;
     if fsync { file.sync_data() } else { Ok(()) }
 }

@@ -444,22 +444,26 @@ impl JournalState {
     }
 }
 
-fn checksum(wallet: &PubkeyHash, entry: &[u8]) -> String {
+fn checksum(wallet: &PubkeyHash, entry: &[u8]) -> [u8; 2 * CHECKSUM_BYTES] {
     let hash = sha256d(&[wallet.as_bytes().as_slice(), entry].concat());
-    hex::encode(&hash[..CHECKSUM_BYTES])
+    let mut digits = [0; 2 * CHECKSUM_BYTES];
+    hex::encode_to_slice(&hash[..CHECKSUM_BYTES], &mut digits).expect("a byte has two digits");
+    digits
 }
 
 pub(super) fn write_line(bytes: &mut Vec<u8>, wallet: &PubkeyHash, entry: &impl Serialize) {
-    let entry = serde_json::to_vec(entry).expect("strings and numbers always serialize to JSON");
-    bytes.extend(checksum(wallet, &entry).bytes());
-    bytes.push(b' ');
-    bytes.extend(entry);
+    let (start, json) = (bytes.len(), bytes.len() + 2 * CHECKSUM_BYTES + 1);
+    bytes.resize(json, b' ');
+    serde_json::to_writer(&mut *bytes, entry)
+        .expect("strings and numbers always serialize to JSON");
+    let checksum = checksum(wallet, &bytes[json..]);
+    bytes[start..json - 1].copy_from_slice(&checksum);
     bytes.push(b'\n');
 }
 
 pub(super) fn parse_line<T: DeserializeOwned>(wallet: &PubkeyHash, line: &[u8]) -> Option<T> {
     let (found, entry) = line.split_at_checked(2 * CHECKSUM_BYTES)?;
     let entry = entry.strip_prefix(b" ")?;
-    let fits = checksum(wallet, entry).as_bytes() == found;
+    let fits = checksum(wallet, entry) == found;
     fits.then(|| serde_json::from_slice(entry).ok()).flatten()
 }

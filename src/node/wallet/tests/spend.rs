@@ -130,12 +130,9 @@ fn can_send_entire_balance_but_no_more() {
     assert_valid(&signed, &from);
 }
 
-/// A transaction was unconfirmed when the node stopped. A later offline payment must not
-/// double-spend its input.
-///
-/// Covers scenario W4.
+/// Only users of the library call `Wallet::pay`.
 #[test]
-fn offline_payment_skips_reserved_and_locked_coins() {
+fn released_pay_skips_reserved_and_locked_coins() {
     let (_dir, mut wallet) = plain();
     let hash = wallet.new_address(COIN_TYPE).expect("new");
     let spec = ChainSpec::regtest();

@@ -6,9 +6,9 @@ use std::collections::HashSet;
 use quarry_core::primitives::{BlockHash, Decode, PubkeyHash, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
-use super::TxStore;
 use super::confirmed::Counters;
 use super::unconfirmed::SeenOrder;
+use super::{Total, TxStore};
 use crate::storage::{AnyTable, DerivedBatch, Order, StorageError, Table, TableDb};
 
 /// Identifies the part of the wallet's history that a checkpoint includes.
@@ -25,7 +25,7 @@ struct Checkpoint {
     tip: (BlockHash, u32),
     counters: Counters,
     history: HistoryMark,
-    missing_rewards: usize,
+    missing_rewards: Total,
     last_sequence: u64,
     /// The unconfirmed transactions whose latest records the history lacks.
     unsaved: HashSet<Txid>,
@@ -52,7 +52,7 @@ impl TxStore {
             tip: self.tip,
             counters: self.confirmed.counters,
             history,
-            missing_rewards: self.unconfirmed.rewards.count,
+            missing_rewards: self.unconfirmed.rewards.total,
             last_sequence: self.unconfirmed.last_sequence,
             unsaved: self.unsaved.clone(),
         };
@@ -81,7 +81,7 @@ impl TxStore {
         store.attach(db);
         store.confirmed.counters = checkpoint.counters;
         store.free = store.confirmed.addresses().map(|(_, row)| row.units).sum();
-        store.unconfirmed.rewards.count = checkpoint.missing_rewards;
+        store.unconfirmed.rewards.total = checkpoint.missing_rewards;
         let rows = store.unconfirmed.rows.clone();
         for (key, row) in rows.range(SeenOrder::ALL_KEYS, Order::Ascending) {
             let (order, row) = (SeenOrder::from_key(key), row.into_owned());

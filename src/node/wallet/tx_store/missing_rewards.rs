@@ -2,15 +2,24 @@
 //! that the node has yet to download. There can be millions, so they are in tables that can move to
 //! disk. A reward has no inputs, so its status depends on no other transaction.
 
+use std::collections::HashMap;
+
 use quarry_core::primitives::{Decode, Encode, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
+use super::Total;
 use super::transaction::{TxStatus, WalletTx, credits};
 use super::unconfirmed::{Entry, SeenOrder};
 use crate::storage::{AnyTable, Order, Table};
 
+/// How many rewards are read ahead, and from how many seconds. The latter bounds the search among
+/// deleted rows.
+const READ_AHEAD: usize = 64;
+const READ_AHEAD_SECONDS: u64 = 3_600;
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct RewardRow {
+    txid: [u8; 32],
     tx: Vec<u8>,
     /// The indexes of the outputs that pay the wallet, in ascending order.
     credits: Vec<u32>,
@@ -19,7 +28,7 @@ struct RewardRow {
 impl RewardRow {
     fn entry(&self, order: SeenOrder) -> Option<Entry> {
         let tx = Transaction::from_bytes(&self.tx).ok()?;
-        let txid = tx.txid();
+        let txid = Txid::from_bytes(self.txid);
         let mut credits = credits(&tx, txid, &|_| true);
         credits.retain(|it| self.credits.binary_search(&it.vout).is_ok());
         let mut view = WalletTx::new(&tx, txid, TxStatus::Abandoned, credits, Vec::new());
@@ -34,7 +43,9 @@ pub(super) struct MissingRewards {
     rows: Table<b'R', 16, RewardRow>,
     /// By txid.
     orders: Table<b'D', 32, SeenOrder>,
-    pub(super) count: usize,
+    pub(super) total: Total,
+    /// A copy of the rows after the last one that was removed. Rewards confirm in that order.
+    next: HashMap<[u8; 32], (SeenOrder, RewardRow)>,
 }
 
 impl MissingRewards {
@@ -52,26 +63,41 @@ impl MissingRewards {
     /// Adds a reward, which must not be stored already.
     pub(super) fn insert(&mut self, entry: &Entry) {
         let row = RewardRow {
+            txid: entry.view.txid.to_bytes(),
             tx: entry.tx.to_bytes(),
             credits: entry.view.credits.iter().map(|it| it.vout).collect(),
         };
         self.rows.insert(entry.order().key(), row);
         self.orders
             .insert(entry.view.txid.to_bytes(), entry.order());
-        self.count += 1;
+        self.total.add(1, &entry.view.credits);
     }
 
     pub(super) fn remove(&mut self, txid: &Txid) -> Option<Entry> {
-        let entry = self.get(txid)?;
+        if !self.next.contains_key(txid.as_bytes()) {
+            let first = self.order(txid)?;
+            let seen = first.seen.saturating_add(READ_AHEAD_SECONDS);
+            let rows = self.rows.range(
+                first.key()..=SeenOrder { seen, ..first }.key(),
+                Order::Ascending,
+            );
+            let rows =
+                rows.map(|(key, row)| (row.txid, (SeenOrder::from_key(key), row.into_owned())));
+            self.next.clear();
+            self.next
+                .extend(rows.take(READ_AHEAD.min(self.total.count)));
+        }
+        let (order, row) = self.next.remove(txid.as_bytes())?;
+        let entry = row.entry(order)?;
         self.rows.remove(entry.order().key());
         self.orders.remove(*txid.as_bytes());
-        self.count -= 1;
+        self.total.add(-1, &entry.view.credits);
         Some(entry)
     }
 
     pub(super) fn order(&self, txid: &Txid) -> Option<SeenOrder> {
         // Most wallets have no such reward, and would read the disk for each input of a block.
-        if self.count == 0 {
+        if self.total.count == 0 {
             return None;
         }
         self.orders.get(txid.as_bytes()).as_deref().copied()
@@ -84,7 +110,10 @@ impl MissingRewards {
 
     pub(super) fn iter(&self, order: Order) -> impl Iterator<Item = Entry> {
         // The limit spares a search among deleted rows.
-        let rows = self.rows.range(SeenOrder::ALL_KEYS, order).take(self.count);
+        let rows = self
+            .rows
+            .range(SeenOrder::ALL_KEYS, order)
+            .take(self.total.count);
         rows.filter_map(|(key, row)| row.entry(SeenOrder::from_key(key)))
     }
 }

@@ -22,6 +22,7 @@ mod records;
 mod status;
 #[cfg(test)]
 mod tests;
+mod totals;
 mod transaction;
 mod unconfirmed;
 
@@ -34,6 +35,7 @@ use itertools::Itertools;
 use quarry_core::primitives::{Block, BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
 pub use queries::{ListedCoin, WalletBalances};
 pub(crate) use records::{BlockConflict, TxRecord};
+pub(crate) use totals::{Detail, Received, Total};
 pub use transaction::{Payee, TxStatus, WalletTx};
 use transaction::{UNCONFIRMED, credits, inputs};
 pub(crate) use unconfirmed::MissingAncestor;
@@ -120,7 +122,9 @@ impl TxStore {
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
         let txid = tx.txid();
-        if self.confirmed.contains(&txid) {
+        // A coinbase names its height (BIP34), so a new block's is new.
+        let is_new = tx.is_coinbase() && height > self.tip.1;
+        if !is_new && self.confirmed.contains(&txid) {
             return;
         }
         let debits = inputs(tx).filter_map(|point| Some((point, self.confirmed.coin(&point)?)));

@@ -399,9 +399,9 @@ impl TxStore {
             .map(|it| (&it.view, it.was_confirmed))
     }
 
-    /// Returns the transactions that are confirmed at or above `height`, in chain order.
-    pub(crate) fn confirmed_since(&self, height: u32) -> impl Iterator<Item = WalletTx> {
-        self.confirmed.since(height, Order::Ascending)
+    /// Returns the transactions other than rewards that are confirmed at or above `height`, in chain order.
+    pub(crate) fn payments_since(&self, height: u32) -> impl Iterator<Item = WalletTx> {
+        self.confirmed.payments(height, Order::Ascending)
     }
 
     /// Returns the outgoing transactions that are neither confirmed nor in the mempool.
@@ -435,10 +435,28 @@ impl TxStore {
     /// ones by time.
     pub fn newest_first(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         let unconfirmed = self.unconfirmed.views(Order::Descending);
+        self.in_display_order(unconfirmed, self.confirmed.since(0, Order::Descending))
+    }
+
+    /// Like [`newest_first`](Self::newest_first), without reading the rewards.
+    pub(crate) fn newest_payments(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+        let unconfirmed = self
+            .unconfirmed
+            .iter()
+            .rev()
+            .map(|it| Cow::Borrowed(&it.view));
+        self.in_display_order(unconfirmed, self.confirmed.payments(0, Order::Descending))
+    }
+
+    fn in_display_order<'a>(
+        &'a self,
+        unconfirmed: impl Iterator<Item = Cow<'a, WalletTx>>,
+        confirmed: impl Iterator<Item = WalletTx>,
+    ) -> impl Iterator<Item = Cow<'a, WalletTx>> {
         let mut inactive = unconfirmed
             .filter(|tx| tx.place != TxStatus::Mempool)
             .peekable();
-        let mut confirmed = self.confirmed.since(0, Order::Descending).peekable();
+        let mut confirmed = confirmed.peekable();
         let merged = std::iter::from_fn(move || {
             let next = confirmed.peek().map(|tx| match tx.place {
                 TxStatus::Block { time, .. } => u64::from(time),
@@ -456,7 +474,10 @@ impl TxStore {
 
     /// Like [`history`](Self::history), but omits transactions confirmed below `height`.
     pub fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
-        let confirmed = self.confirmed_since(height).map(Cow::Owned);
+        let confirmed = self
+            .confirmed
+            .since(height, Order::Ascending)
+            .map(Cow::Owned);
         confirmed.chain(self.unconfirmed.views(Order::Ascending))
     }
 }

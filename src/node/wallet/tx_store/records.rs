@@ -103,6 +103,17 @@ impl TxStore {
         all.map(Cow::into_owned).collect()
     }
 
+    /// Returns the txid of the tip's reward, if its record must be saved.
+    pub(crate) fn unsaved_reward(&self) -> Option<Txid> {
+        let txid = (!self.unsaved.is_empty()).then(|| self.confirmed.reward_at(self.tip.1))?;
+        txid.filter(|txid| self.unsaved.contains(txid))
+    }
+
+    /// Notes that the record of such a reward has been saved, before the next checkpoint.
+    pub(crate) fn mark_reward_saved(&mut self, txid: &Txid) {
+        self.unsaved.remove(txid);
+    }
+
     /// Notes that the record of a transaction has been saved.
     pub(crate) fn mark_saved(&mut self, txid: &Txid, status: &TxStatus) {
         self.unsaved.remove(txid);

@@ -200,7 +200,7 @@ impl Unconfirmed {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.entries.len() + self.rewards.count
+        self.entries.len() + self.rewards.total.count
     }
 
     /// Gives the outputs of `reward` a new height in the debits of its children, and returns the
@@ -240,8 +240,7 @@ impl Unconfirmed {
         let others = others.map(|it| (it.order(), Cow::Borrowed(&it.view)));
         let rewards = self.rewards.iter(order);
         let rewards = rewards.map(|it| (it.order(), Cow::Owned(it.view)));
-        let is_ascending = order == Order::Ascending;
-        let all = others.merge_by(rewards, move |one, other| (one.0 < other.0) == is_ascending);
+        let all = order.merge(others, rewards);
         all.map(|(_, view)| view)
     }
 

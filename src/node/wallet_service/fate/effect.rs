@@ -82,6 +82,6 @@ fn without_change(open: &OpenWallet<'_>, tx: &WalletTx) -> Vec<Payee> {
 }
 
 /// The value of some outputs of one valid transaction.
-pub(crate) fn total<'a>(outputs: impl IntoIterator<Item = &'a Payee>) -> Amount {
+fn total<'a>(outputs: impl IntoIterator<Item = &'a Payee>) -> Amount {
     Amount::checked_sum(outputs.into_iter().map(|it| it.value)).unwrap_or(Amount::MAX)
 }

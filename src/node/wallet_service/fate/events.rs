@@ -16,7 +16,7 @@ use crate::wallet_service::rescan::last_active;
 use crate::wallet_service::{OpenWallet, WalletContext};
 
 /// A payment that is first seen deeper in the chain causes no event. Otherwise a download would
-/// read all the wallet's rewards again.
+/// report the wallet's whole history.
 const MAX_NEW_DEPTH: u32 = 1_000;
 
 /// A payment has a new state.
@@ -139,11 +139,9 @@ impl Reporter {
         );
         let old_tip = std::mem::replace(&mut self.tip, store.tip());
         let fork = last_active(context.reader(), old_tip).unwrap_or(self.tip).1;
-        for tx in store.confirmed_since(fork.max(self.tip.1.saturating_sub(MAX_NEW_DEPTH)) + 1) {
-            if !tx.is_coinbase {
-                awaited.remove(&tx.txid);
-                events.push(self.event(open, &tx, Fate::Confirmed, false));
-            }
+        for tx in store.payments_since(fork.max(self.tip.1.saturating_sub(MAX_NEW_DEPTH)) + 1) {
+            awaited.remove(&tx.txid);
+            events.push(self.event(open, &tx, Fate::Confirmed, false));
         }
         let deep = awaited.iter().filter_map(|txid| store.transaction(txid));
         events.extend(deep.map(|tx| self.event(open, &tx, Fate::Confirmed, false)));

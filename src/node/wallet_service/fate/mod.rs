@@ -9,7 +9,7 @@ use std::collections::HashSet;
 use std::fmt;
 
 pub use effect::Direction;
-pub(crate) use effect::{Effect, total};
+pub(crate) use effect::Effect;
 pub(super) use erased::ErasedRewards;
 pub use events::PaymentEvent;
 pub(super) use events::Reporter;

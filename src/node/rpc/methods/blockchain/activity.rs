@@ -1,13 +1,15 @@
 //! `getdescriptoractivity`: spends and receipts of descriptors in given blocks and the mempool.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
 
 use quarry_core::primitives::{
     Amount, OutPoint, PubkeyHash, Script, Transaction, TxIn, TxOut, Txid,
 };
 use serde_json::{Map, Value, json};
 
-use crate::chain::HeaderInfo;
+use crate::chain::{ChainReader, HeaderInfo};
+use crate::mempool::Pool;
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::amount;
 use crate::rpc::json::{core_types, scan_objects};
@@ -49,7 +51,12 @@ pub(crate) static METHODS: &[Method] = &[Method {
 }];
 
 fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
-    let blocks = blocks(call)?;
+    let (unconfirmed, view) = if call.args.boolean("include_mempool").unwrap_or(true) {
+        call.context.mempool_and_view(Pool::transactions)?
+    } else {
+        (Vec::new(), call.context.view())
+    };
+    let blocks = blocks(call, &view)?;
     let objects = call.args.list("scanobjects").unwrap_or_default();
     scan_objects::check_count(objects)?;
     let mut wanted = HashSet::new();
@@ -65,21 +72,19 @@ fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
     };
     for info in blocks.values() {
         call.check_cancelled()?;
-        in_block(call, info, &mut found)?;
+        in_block(&view, info, &mut found)?;
     }
-    if call.args.boolean("include_mempool").unwrap_or(true) {
-        in_mempool(call, &mut found)?;
-    }
+    in_mempool(call, &view, &unconfirmed, &mut found)?;
     found.events.pop();
     call.raw_result(wrap_in_place(r#"{"activity":["#, found.events, "]}"))
 }
 
 /// The requested blocks, deduplicated and keyed by height.
-fn blocks(call: &Call<'_>) -> Result<BTreeMap<u32, HeaderInfo>, RpcError> {
+fn blocks(call: &Call<'_>, reader: &ChainReader) -> Result<BTreeMap<u32, HeaderInfo>, RpcError> {
     let mut blocks = BTreeMap::new();
     for value in call.args.list("blockhashes").unwrap_or_default() {
         let hash = Arguments::block_hash_in("blockhash", value)?;
-        let info = call.context.reader().header_info(&hash);
+        let info = reader.header_info(&hash);
         let info = info.ok_or_else(|| RpcError::not_found("Block not found"))?;
         if !info.in_active_chain {
             return Err(not_in_chain());
@@ -93,8 +98,7 @@ fn not_in_chain() -> RpcError {
     RpcError::invalid_parameter("Block is not in main chain")
 }
 
-fn in_block(call: &Call<'_>, info: &HeaderInfo, found: &mut Activity) -> Result<(), RpcError> {
-    let reader = call.context.reader();
+fn in_block(reader: &ChainReader, info: &HeaderInfo, found: &mut Activity) -> Result<(), RpcError> {
     let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
     let block = db_read(reader.block(&info.hash))?.ok_or_else(not_available)?;
     // Only active-chain blocks have undo data. The genesis block spends nothing and may have none.
@@ -104,7 +108,6 @@ fn in_block(call: &Call<'_>, info: &HeaderInfo, found: &mut Activity) -> Result<
         let txid = tx.txid();
         if !tx.is_coinbase() {
             for (at, input) in tx.inputs.iter().enumerate() {
-                // Missing undo data means that the block was just disconnected.
                 let coin = spent.next().ok_or_else(not_in_chain)?;
                 let coin = (coin.value, coin.pubkey_hash);
                 found.spend(Some(info), txid, (at, input), coin);
@@ -115,27 +118,31 @@ fn in_block(call: &Call<'_>, info: &HeaderInfo, found: &mut Activity) -> Result<
     Ok(())
 }
 
-fn in_mempool(call: &Call<'_>, found: &mut Activity) -> Result<(), RpcError> {
-    let unconfirmed = call.context.mempool.transactions_blocking();
+fn in_mempool(
+    call: &Call<'_>,
+    view: &ChainReader,
+    unconfirmed: &[(Txid, Arc<Transaction>, u64)],
+    found: &mut Activity,
+) -> Result<(), RpcError> {
     let by_id: HashMap<Txid, &Transaction> = unconfirmed
         .iter()
         .map(|(txid, tx, _)| (*txid, &**tx))
         .collect();
-    for (txid, tx, _) in &unconfirmed {
+    for (txid, tx, _) in unconfirmed {
         call.check_cancelled()?;
         let points: Vec<OutPoint> = tx
             .inputs
             .iter()
             .map(|input| input.previous_output)
             .collect();
-        let coins = db_read(call.context.reader().coins(&points))?;
+        let coins = db_read(view.coins(&points))?;
         for ((at, input), coin) in tx.inputs.iter().enumerate().zip(coins) {
             let in_chain = coin.map(|coin| (coin.value, coin.pubkey_hash));
             let coin = in_chain.or_else(|| {
                 let OutPoint { txid, vout } = input.previous_output;
                 owned(by_id.get(&txid)?.outputs.get(usize::try_from(vout).ok()?)?)
             });
-            // A missing coin was spent by a block connected after the mempool snapshot.
+            // During a download, the mempool can be behind the block that has spent the coin.
             if let Some(coin) = coin {
                 found.spend(None, *txid, (at, input), coin);
             }

@@ -7,7 +7,6 @@ use super::block_stats::{BlockStats, utxo_bytes};
 use crate::chain::{ChainReader, HeaderInfo, Tip};
 use crate::rpc::error::{RpcError, code, db_read, truncated};
 use crate::rpc::json::core_types;
-use crate::rpc::methods::consistent_read::read_at_tip;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, SAMPLE_BLOCK, optional, required};
 
 /// Default window of `getchaintxstats` in seconds: one month, as in Bitcoin Core.
@@ -112,46 +111,46 @@ pub(crate) static METHODS: &[Method] = &[
 
 /// Looks up the header whose hash is in the argument `name`.
 pub(crate) fn known_header(call: &Call<'_>, name: &str) -> Result<HeaderInfo, RpcError> {
+    header_in(call.context.reader(), call, name)
+}
+
+fn header_in(reader: &ChainReader, call: &Call<'_>, name: &str) -> Result<HeaderInfo, RpcError> {
     let hash: BlockHash = call.args.required_block_hash(name)?;
-    let found = call.context.reader().header_info(&hash);
+    let found = reader.header_info(&hash);
     found.ok_or_else(|| RpcError::not_found("Block not found"))
 }
 
 fn getblockheader(call: &Call<'_>) -> RpcResult {
+    let reader = &call.context.view();
+    let info = header_in(reader, call, "blockhash")?;
     if call.args.boolean("verbose").unwrap_or(true) {
-        let reader = call.context.reader();
-        return read_at_tip(reader, |tip| {
-            let info = known_header(call, "blockhash")?;
-            Ok(json!(core_types::header(reader, &info, tip)))
-        });
+        return Ok(json!(core_types::header(reader, &info, &reader.tip())));
     }
-    let info = known_header(call, "blockhash")?;
     Ok(json!(hex::encode(info.header.to_array())))
 }
 
 fn getblock(call: &Call<'_>) -> RpcResult {
     let verbosity = call.args.verbosity("verbosity", 1)?;
-    let reader = call.context.reader();
-    let hash = known_header(call, "blockhash")?.hash;
+    let reader = &call.context.view();
+    let info = header_in(reader, call, "blockhash")?;
+    let hash = info.hash;
     let raw = db_read(reader.raw_block(&hash))?.ok_or_else(not_available)?;
     if verbosity == 0 {
         return Ok(json!(hex::encode(raw)));
     }
     let block = db_read(Block::from_bytes(&raw))?;
-    read_at_tip(reader, |tip| {
-        let info = known_header(call, "blockhash")?;
-        let header = core_types::header(reader, &info, tip);
-        if verbosity == 1 {
-            let txids = block.transactions.iter().map(Transaction::txid).collect();
-            return Ok(json!(core_types::block(header, &block, txids)));
-        }
-        // Only active-chain blocks have undo data, which fees and prevouts require.
-        let undo = db_read(reader.undo(&hash))?;
-        let spent = undo.as_ref().map(|undo| &undo.spent[..]);
-        let (with_prevouts, version) = (verbosity >= 3, reader.spec().address_version);
-        let decoded = core_types::block_transactions(&block, spent, with_prevouts, version);
-        Ok(json!(core_types::block(header, &block, decoded)))
-    })
+    let tip = &reader.tip();
+    let header = core_types::header(reader, &info, tip);
+    if verbosity == 1 {
+        let txids = block.transactions.iter().map(Transaction::txid).collect();
+        return Ok(json!(core_types::block(header, &block, txids)));
+    }
+    // Only active-chain blocks have undo data, which fees and prevouts require.
+    let undo = db_read(reader.undo(&hash))?;
+    let spent = undo.as_ref().map(|undo| &undo.spent[..]);
+    let (with_prevouts, version) = (verbosity >= 3, reader.spec().address_version);
+    let decoded = core_types::block_transactions(&block, spent, with_prevouts, version);
+    Ok(json!(core_types::block(header, &block, decoded)))
 }
 
 fn not_available() -> RpcError {
@@ -162,18 +161,20 @@ fn not_available() -> RpcError {
 }
 
 fn getblockstats(call: &Call<'_>) -> RpcResult {
-    let reader = call.context.reader();
-    let (info, block, spent) = read_at_tip(reader, |tip| {
-        let info = block_by_hash_or_height(call, reader, tip)?;
-        if !info.in_active_chain {
-            let message = format!("Block is not in chain {}", reader.spec().name);
-            return Err(RpcError::invalid_parameter(message));
-        }
-        let block = db_read(reader.block(&info.hash))?.ok_or_else(not_available)?;
-        let undo = db_read(reader.undo(&info.hash))?.ok_or_else(not_available)?;
-        Ok((info, block, undo.spent))
-    })?;
-    let stats = stats(&info, &block, &spent, reader.spec().subsidy_at(info.height))?;
+    let reader = &call.context.view();
+    let info = block_by_hash_or_height(call, reader, &reader.tip())?;
+    if !info.in_active_chain {
+        let message = format!("Block is not in chain {}", reader.spec().name);
+        return Err(RpcError::invalid_parameter(message));
+    }
+    let block = db_read(reader.block(&info.hash))?.ok_or_else(not_available)?;
+    let undo = db_read(reader.undo(&info.hash))?.ok_or_else(not_available)?;
+    let stats = stats(
+        &info,
+        &block,
+        &undo.spent,
+        reader.spec().subsidy_at(info.height),
+    )?;
     let Some(names) = call.args.list("stats").filter(|names| !names.is_empty()) else {
         return Ok(Value::Object(stats));
     };
@@ -199,7 +200,7 @@ fn block_by_hash_or_height(
     tip: &Tip,
 ) -> Result<HeaderInfo, RpcError> {
     if call.args.text("hash_or_height").is_some() {
-        return known_header(call, "hash_or_height");
+        return header_in(reader, call, "hash_or_height");
     }
     let height: i64 = call.args.required_integer("hash_or_height")?;
     if height < 0 {
@@ -254,45 +255,44 @@ fn stats(
 }
 
 fn getchaintxstats(call: &Call<'_>) -> RpcResult {
-    let reader = call.context.reader();
-    read_at_tip(reader, |tip| {
-        let last = match call.args.block_hash("blockhash")? {
-            None => tip.hash,
-            Some(hash) => hash,
-        };
-        let last = reader
-            .header_info(&last)
-            .ok_or_else(|| RpcError::not_found("Block not found"))?;
-        if !last.in_active_chain {
-            return Err(RpcError::invalid_parameter("Block is not in main chain"));
+    let reader = &call.context.view();
+    let tip = &reader.tip();
+    let last = match call.args.block_hash("blockhash")? {
+        None => tip.hash,
+        Some(hash) => hash,
+    };
+    let last = reader
+        .header_info(&last)
+        .ok_or_else(|| RpcError::not_found("Block not found"))?;
+    if !last.in_active_chain {
+        return Err(RpcError::invalid_parameter("Block is not in main chain"));
+    }
+    let blocks = window(call, last.height)?;
+    let first_height = last.height.saturating_sub(blocks);
+    let first = reader
+        .hash_at(first_height)
+        .and_then(|hash| reader.header_info(&hash))
+        .ok_or_else(|| RpcError::internal("the active chain has a gap"))?;
+    let before = reader.transactions_up_to(first_height);
+    let total = reader.transactions_up_to(last.height);
+    let mut fields = json!({
+        "time": last.header.time,
+        "txcount": total,
+        "window_final_block_hash": last.hash,
+        "window_final_block_height": last.height,
+        "window_block_count": blocks,
+    });
+    if let (Some(fields), true) = (fields.as_object_mut(), blocks > 0) {
+        let seconds = i64::from(last.median_time_past) - i64::from(first.median_time_past);
+        let count = total.saturating_sub(before);
+        fields.insert("window_interval".into(), json!(seconds));
+        fields.insert("window_tx_count".into(), json!(count));
+        if let (Ok(seconds @ 1..), Ok(count)) = (u32::try_from(seconds), u32::try_from(count)) {
+            let rate = f64::from(count) / f64::from(seconds);
+            fields.insert("txrate".into(), json!(rate));
         }
-        let blocks = window(call, last.height)?;
-        let first_height = last.height.saturating_sub(blocks);
-        let first = reader
-            .hash_at(first_height)
-            .and_then(|hash| reader.header_info(&hash))
-            .ok_or_else(|| RpcError::internal("the active chain has a gap"))?;
-        let before = reader.transactions_up_to(first_height);
-        let total = reader.transactions_up_to(last.height);
-        let mut fields = json!({
-            "time": last.header.time,
-            "txcount": total,
-            "window_final_block_hash": last.hash,
-            "window_final_block_height": last.height,
-            "window_block_count": blocks,
-        });
-        if let (Some(fields), true) = (fields.as_object_mut(), blocks > 0) {
-            let seconds = i64::from(last.median_time_past) - i64::from(first.median_time_past);
-            let count = total.saturating_sub(before);
-            fields.insert("window_interval".into(), json!(seconds));
-            fields.insert("window_tx_count".into(), json!(count));
-            if let (Ok(seconds @ 1..), Ok(count)) = (u32::try_from(seconds), u32::try_from(count)) {
-                let rate = f64::from(count) / f64::from(seconds);
-                fields.insert("txrate".into(), json!(rate));
-            }
-        }
-        Ok(fields)
-    })
+    }
+    Ok(fields)
 }
 
 /// The size in blocks of the window that ends at `height`.

@@ -13,7 +13,6 @@ use crate::network::SyncProgress;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::core_types;
 use crate::rpc::json::core_types::difficulty;
-use crate::rpc::methods::consistent_read::read_at_tip;
 use crate::rpc::methods::network::warnings;
 use crate::rpc::results::GetBlockchainInfo;
 use crate::rpc::schema::method::{
@@ -145,25 +144,25 @@ n, \"mediantime\": n, \"verificationprogress\": n, \"initialblockdownload\": tru
 ];
 
 fn getbestblockhash(call: &Call<'_>) -> RpcResult {
-    Ok(json!(call.context.reader().tip().hash))
+    Ok(json!(call.context.view().tip().hash))
 }
 
 fn getblockcount(call: &Call<'_>) -> RpcResult {
-    Ok(json!(call.context.reader().tip().height))
+    Ok(json!(call.context.view().tip().height))
 }
 
 fn getblockhash(call: &Call<'_>) -> RpcResult {
     let height: i64 = call.args.required_integer("height")?;
     let hash = u32::try_from(height)
         .ok()
-        .and_then(|height| call.context.reader().hash_at(height));
+        .and_then(|height| call.context.view().hash_at(height));
     hash.map(|hash| json!(hash))
         .ok_or_else(|| RpcError::invalid_parameter("Block height out of range"))
 }
 
 fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
-    let reader = call.context.reader();
-    read_at_tip(reader, |tip| Ok(json!(chain_info(call, reader, tip))))
+    let view = call.context.view();
+    Ok(json!(chain_info(call, &view, &view.tip())))
 }
 
 fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> GetBlockchainInfo {
@@ -191,12 +190,12 @@ fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> GetBlockchain
 }
 
 fn getdifficulty(call: &Call<'_>) -> RpcResult {
-    Ok(json!(difficulty(call.context.reader().tip().header.bits)))
+    Ok(json!(difficulty(call.context.view().tip().header.bits)))
 }
 
 /// BIP34, BIP66, BIP65 and CSV (BIP68, BIP113) are active from genesis.
 fn getdeploymentinfo(call: &Call<'_>) -> RpcResult {
-    let tip = call.context.reader().tip();
+    let tip = call.context.view().tip();
     let (hash, height) = match call.args.block_hash("blockhash")? {
         None => (tip.hash, tip.height),
         Some(_) => {
@@ -276,7 +275,7 @@ pub(crate) fn size_on_disk(dir: &Path) -> u64 {
 
 fn waitfornewblock(call: &Call<'_>) -> RpcResult {
     let given = call.args.block_hash("current_tip")?;
-    let known: BlockHash = given.unwrap_or_else(|| call.context.reader().tip().hash);
+    let known: BlockHash = given.unwrap_or_else(|| call.context.view().tip().hash);
     wait_for_tip(call, |tip| tip.hash != known)
 }
 
@@ -300,14 +299,14 @@ fn wait_for_tip(call: &Call<'_>, is_wanted: impl Fn(&Tip) -> bool) -> RpcResult 
     // Subscribe before the first check, so that no tip change is missed.
     let mut events = call.context.chain.subscribe();
     let changed = async {
-        while !is_wanted(&reader.tip()) {
+        while !is_wanted(&reader.view().tip()) {
             // Missed events do not matter, as the tip is checked again.
             let _ = events.next().await;
         }
     };
-    if !is_wanted(&reader.tip()) {
+    if !is_wanted(&reader.view().tip()) {
         call.wait(limit, changed);
     }
-    let tip = reader.tip();
+    let tip = reader.view().tip();
     Ok(json!({ "hash": tip.hash, "height": tip.height }))
 }

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::scan_objects;
-use crate::rpc::methods::consistent_read::read_at_tip;
 use crate::rpc::results::{DecimalAmount, ScanTxOutSet, ScannedUtxo};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::wallet::Descriptor;
@@ -68,16 +67,14 @@ fn start(call: &Call<'_>) -> RpcResult {
         call.check_cancelled()?;
         wanted.add(call, object)?;
     }
-    let (reader, spec) = (call.context.reader(), call.context.spec());
-    let (tip, count, mut coins) = read_at_tip(reader, |tip| {
-        let mut coins: Vec<(OutPoint, Coin, Option<BlockHash>)> = Vec::new();
-        for hash in wanted.origins.keys() {
-            call.check_cancelled()?;
-            let found = db_read(reader.address_coins(hash))?.into_iter();
-            coins.extend(found.map(|(point, coin)| (point, coin, reader.hash_at(coin.height))));
-        }
-        Ok((*tip, db_read(reader.coin_stats())?.coins, coins))
-    })?;
+    let (reader, spec) = (call.context.view(), call.context.spec());
+    let (tip, count) = (reader.tip(), db_read(reader.coin_stats())?.coins);
+    let mut coins: Vec<(OutPoint, Coin, Option<BlockHash>)> = Vec::new();
+    for hash in wanted.origins.keys() {
+        call.check_cancelled()?;
+        let found = db_read(reader.address_coins(hash))?.into_iter();
+        coins.extend(found.map(|(point, coin)| (point, coin, reader.hash_at(coin.height))));
+    }
     coins.sort_by_key(|(point, ..)| *point);
     let mut texts: HashMap<PubkeyHash, Option<String>> = HashMap::new();
     let mut unspents = Vec::with_capacity(coins.len());

@@ -9,10 +9,10 @@ use serde_json::{Map, Value, json};
 
 use super::utxo_digest::{SetDigest, SetHash};
 use crate::chain::Tip;
+use crate::mempool::Pool;
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::amount;
 use crate::rpc::json::core_types;
-use crate::rpc::methods::consistent_read::read_at_tip;
 use crate::rpc::results::{DecimalAmount, GetTxOut, ScriptPubKey};
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
@@ -94,31 +94,29 @@ fn gettxout(call: &Call<'_>) -> RpcResult {
     let vout: u32 = call.args.required_integer("n")?;
     let outpoint = OutPoint { txid, vout };
     let with_mempool = call.args.boolean("include_mempool").unwrap_or(true);
-    let (reader, mempool) = (call.context.reader(), &call.context.mempool);
-    read_at_tip(reader, |tip| {
-        if with_mempool {
-            if mempool.spends_blocking(outpoint).is_some() {
-                return Ok(Value::Null);
-            }
-            let made = mempool.get_blocking(txid).and_then(|tx| {
-                let output = tx.outputs.get(usize::try_from(vout).ok()?)?;
-                Some(mempool_output(call, tip, output))
-            });
-            if let Some(made) = made {
-                return Ok(made);
-            }
-        }
-        let coin = db_read(reader.coins(&[outpoint]))?.into_iter().next();
-        Ok(match coin.flatten() {
-            Some(coin) => json!(GetTxOut {
-                bestblock: tip.hash,
-                confirmations: (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
-                value: DecimalAmount(coin.value),
-                script_pubkey: script_of(call, &coin),
-                coinbase: coin.is_coinbase,
-            }),
-            None => Value::Null,
-        })
+    let ((spender, parent), reader) = if with_mempool {
+        let query = move |pool: &Pool| (pool.spender(&outpoint), pool.get(&txid).cloned());
+        call.context.mempool_and_view(query)?
+    } else {
+        ((None, None), call.context.view())
+    };
+    let tip = &reader.tip();
+    if spender.is_some() {
+        return Ok(Value::Null);
+    }
+    if let Some(output) = parent.as_ref().and_then(|tx| tx.outputs.get(vout as usize)) {
+        return Ok(mempool_output(call, tip, output));
+    }
+    let coin = db_read(reader.coins(&[outpoint]))?.into_iter().next();
+    Ok(match coin.flatten() {
+        Some(coin) => json!(GetTxOut {
+            bestblock: tip.hash,
+            confirmations: (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
+            value: DecimalAmount(coin.value),
+            script_pubkey: script_of(call, &coin),
+            coinbase: coin.is_coinbase,
+        }),
+        None => Value::Null,
     })
 }
 
@@ -151,7 +149,8 @@ fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult {
             "Querying specific block heights requires coinstatsindex, which is not supported",
         ));
     }
-    let (stats, coins) = db_read(call.context.reader().all_coins())?;
+    let view = call.context.view();
+    let (stats, coins) = db_read(view.all_coins())?;
     let mut set = SetDigest::new(hash);
     for coin in coins {
         call.check_cancelled()?;
@@ -193,7 +192,7 @@ fn gettxoutproof(call: &Call<'_>) -> RpcResult {
             "Parameter 'txids' cannot be empty",
         ));
     };
-    let reader = call.context.reader();
+    let reader = &call.context.view();
     let hash = match call.args.block_hash("blockhash")? {
         Some(hash) if reader.header_info(&hash).is_none() => {
             return Err(RpcError::not_found("Block not found"));
@@ -228,7 +227,7 @@ fn verifytxoutproof(call: &Call<'_>) -> RpcResult {
     let Some(proven) = proof.txids() else {
         return Ok(json!([]));
     };
-    let info = call.context.reader().header_info(&proof.header.hash());
+    let info = call.context.view().header_info(&proof.header.hash());
     let info = info.filter(|info| info.in_active_chain);
     let info = info.ok_or_else(|| RpcError::not_found("Block not found in chain"))?;
     // With a false transaction count, an inner Merkle node could pass as a txid (CVE-2017-12842).

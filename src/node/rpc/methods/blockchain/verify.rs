@@ -11,7 +11,6 @@ use quarry_core::util::log;
 use serde_json::json;
 
 use crate::chain::ChainReader;
-use crate::rpc::methods::consistent_read::read_at_tip;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
 
 /// Default number of blocks to check (Bitcoin Core, `DEFAULT_CHECKBLOCKS`).
@@ -51,7 +50,7 @@ fn verifychain(call: &Call<'_>) -> RpcResult {
         .args
         .integer("nblocks")?
         .unwrap_or(DEFAULT_BLOCKS.into());
-    let reader = call.context.reader();
+    let reader = &call.context.view();
     let tip = reader.tip().height;
     let blocks = match u32::try_from(wanted) {
         Ok(0) | Err(_) => tip,
@@ -59,45 +58,19 @@ fn verifychain(call: &Call<'_>) -> RpcResult {
     };
     for height in (tip - blocks + 1..=tip).rev() {
         call.check_cancelled()?;
-        let found = match verify(reader, height, level) {
-            // Retry at a stable tip: the database is updated just before the block index, and the
-            // chain may have reorged away and back.
-            Err(VerifyError::Invalid(_)) => {
-                read_at_tip(reader, |_| Ok(verify(reader, height, level)))?
-            }
-            found => found,
-        };
-        match found {
-            // The blocks below a disconnected one may still be on the active chain.
-            Ok(()) | Err(VerifyError::Disconnected) => {}
-            Err(VerifyError::Invalid(reason)) => {
-                log::error!(height, reason, "verifychain: block failed verification");
-                return Ok(json!(false));
-            }
+        if let Err(reason) = verify(reader, height, level) {
+            log::error!(height, reason, "verifychain: block failed verification");
+            return Ok(json!(false));
         }
     }
     Ok(json!(true))
 }
 
-/// Why a block did not pass verification.
-enum VerifyError {
-    /// A reorg disconnected the block and its descendants during the check.
-    Disconnected,
-    /// The block or its undo data is corrupt or invalid, for this reason.
-    Invalid(String),
-}
-
-fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), VerifyError> {
-    let hash = reader.hash_at(height).ok_or(VerifyError::Disconnected)?;
-    let invalid = |reason: String| {
-        if reader.hash_at(height) == Some(hash) {
-            VerifyError::Invalid(reason)
-        } else {
-            VerifyError::Disconnected
-        }
-    };
-    let broken = |error: &dyn std::error::Error| invalid(error.to_string());
-    let missing = |what: &str| invalid(format!("the {what} is missing"));
+/// Fails with the reason why a block or its undo data is corrupt or invalid.
+fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), String> {
+    let broken = |error: &dyn std::error::Error| error.to_string();
+    let missing = |what: &str| format!("the {what} is missing");
+    let hash = reader.hash_at(height).ok_or_else(|| missing("block"))?;
     let block = reader.block(&hash).map_err(|error| broken(&error))?;
     let block = Arc::new(block.ok_or_else(|| missing("block"))?);
     if level < 1 {
@@ -118,8 +91,7 @@ fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), VerifyErro
         .header_info(&parent)
         .map_or(0, |info| info.median_time_past);
     check_block_contextual(&checked, height, median_time_past).map_err(|error| broken(&error))?;
-    let coins = spent_coins(&checked, &undo)
-        .ok_or_else(|| invalid("the undo data does not match the block".to_owned()))?;
+    let coins = spent_coins(&checked, &undo).ok_or("the undo data does not match the block")?;
     let context = ConnectContext {
         height,
         median_time_past,
@@ -128,9 +100,7 @@ fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), VerifyErro
     let effect = connect_block(spec, &checked, &context, &coins, &|_| false)
         .map_err(|error| broken(&error))?;
     if effect.undo != undo {
-        return Err(invalid(
-            "the undo data differs from the coins that the block spent".to_owned(),
-        ));
+        return Err("the undo data differs from the coins that the block spent".to_owned());
     }
     if level < HIGHEST_LEVEL {
         return Ok(());

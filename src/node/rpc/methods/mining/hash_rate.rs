@@ -5,7 +5,6 @@ use serde_json::json;
 
 use crate::chain::ChainReader;
 use crate::rpc::error::RpcError;
-use crate::rpc::methods::consistent_read::read_at_tip;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
 
 /// Default window in blocks (Bitcoin Core, `getnetworkhashps`).
@@ -47,22 +46,21 @@ fn getnetworkhashps(call: &Call<'_>) -> RpcResult {
     let blocks = blocks.filter(|blocks| *blocks > 0).ok_or_else(|| {
         RpcError::invalid_parameter("Invalid nblocks. Must be a positive number or -1.")
     })?;
-    let reader = call.context.reader();
-    read_at_tip(reader, |tip| {
-        let last = match height {
-            -1 => Some(tip.height),
-            other => u32::try_from(other).ok(),
-        };
-        let last = last.filter(|last| *last <= tip.height).ok_or_else(|| {
-            RpcError::invalid_parameter("Block does not exist at specified height")
-        })?;
-        let blocks = if since_period {
-            last % PERIOD + 1
-        } else {
-            blocks
-        };
-        Ok(json!(hash_rate(reader, last, blocks)))
-    })
+    let reader = &call.context.view();
+    let tip = &reader.tip();
+    let last = match height {
+        -1 => Some(tip.height),
+        other => u32::try_from(other).ok(),
+    };
+    let last = last
+        .filter(|last| *last <= tip.height)
+        .ok_or_else(|| RpcError::invalid_parameter("Block does not exist at specified height"))?;
+    let blocks = if since_period {
+        last % PERIOD + 1
+    } else {
+        blocks
+    };
+    Ok(json!(hash_rate(reader, last, blocks)))
 }
 
 /// The work of the `blocks` blocks ending at `height`, divided by the span of their timestamps.

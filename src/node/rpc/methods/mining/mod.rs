@@ -10,9 +10,8 @@ use quarry_core::primitives::{Amount, Block, BlockHeader, Decode, Reader};
 use serde::Deserialize;
 use serde_json::{Number, Value, json};
 
-use super::consistent_read::read_at_tip;
 use super::network::warnings;
-use crate::chain::{BlockAccepted, PreparedBlock, SubmitError, Tip};
+use crate::chain::{BlockAccepted, PreparedBlock, SubmitError};
 use crate::miner::{CoinbaseReserve, HashRate, WorkerInfo};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::core_types;
@@ -125,9 +124,7 @@ fn getmininginfo(call: &Call<'_>) -> RpcResult {
         .mempool
         .info_blocking()
         .map_or(0, |info| info.count);
-    let mut info = read_at_tip(call.context.reader(), |tip| {
-        Ok(mining_info(call, tip, unconfirmed))
-    })?;
+    let mut info = mining_info(call, unconfirmed);
     if let Some((count, bytes)) = call.context.mempool.last_template_blocking() {
         // Bitcoin Core counts the space reserved for the coinbase, not the coinbase itself.
         let bytes = bytes + CoinbaseReserve::external(call.context.spec()).bytes();
@@ -138,9 +135,9 @@ fn getmininginfo(call: &Call<'_>) -> RpcResult {
     Ok(json!(info))
 }
 
-fn mining_info(call: &Call<'_>, tip: &Tip, unconfirmed: usize) -> GetMiningInfo {
-    let reader = call.context.reader();
-    let parent = reader.parent_context();
+fn mining_info(call: &Call<'_>, unconfirmed: usize) -> GetMiningInfo {
+    let reader = &call.context.view();
+    let (tip, parent) = (reader.tip(), reader.parent_context());
     let now = u32::try_from((call.context.clock)())
         .unwrap_or(u32::MAX)
         .max(parent.median_time_past.saturating_add(1));

@@ -7,7 +7,7 @@ use quarry_core::primitives::{
 };
 use serde_json::json;
 
-use crate::chain::TxLocation;
+use crate::chain::ChainReader;
 use crate::mempool::{Policy, RejectClass, RejectError, TxSource, TxSubmission};
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::core_types;
@@ -73,6 +73,7 @@ blockhash is given), \"blockhash\"?: \"hex\", \"confirmations\"?: n, \"time\"?: 
 
 /// A transaction and its location.
 struct Found {
+    view: ChainReader,
     tx: Transaction,
     /// The containing block and the index in it; `None` for a mempool transaction.
     location: Option<(BlockHash, usize)>,
@@ -89,9 +90,9 @@ fn getrawtransaction(call: &Call<'_>) -> RpcResult {
     if verbosity == 0 {
         return Ok(json!(hex::encode(found.tx.to_bytes())));
     }
-    let reader = call.context.reader();
+    let reader = &found.view;
     let spent = if verbosity >= 2 {
-        spent_coins(call, &found)?
+        spent_coins(&found)?
     } else {
         None
     };
@@ -112,22 +113,17 @@ fn getrawtransaction(call: &Call<'_>) -> RpcResult {
     Ok(json!(result))
 }
 
-/// Searches the chain, then the mempool. A transaction can be in neither while it moves between
-/// them, so a miss is retried through the mempool task, which first processes all published chain
-/// events, and then in the chain again.
-fn find(call: &Call<'_>, txid: &Txid) -> Result<Found, RpcError> {
-    let mempool = &call.context.mempool;
-    if let Some(found) = find_in_chain(call, txid)? {
+/// Searches the chain, then the mempool. Only a miss waits for the mempool thread, because the
+/// transaction may be on its way between the two.
+fn find(call: &Call<'_>, &txid: &Txid) -> Result<Found, RpcError> {
+    let cached = call.context.mempool.get_cached(&txid);
+    if let Some(found) = find_at(call.context.view(), &txid, cached.as_deref())? {
         return Ok(found);
     }
-    let unconfirmed = mempool
-        .get_cached(txid)
-        .or_else(|| mempool.get_blocking(*txid));
-    if let Some(tx) = unconfirmed {
-        let tx = (*tx).clone();
-        return Ok(Found { tx, location: None });
-    }
-    find_in_chain(call, txid)?.ok_or_else(|| {
+    let (unconfirmed, view) = call
+        .context
+        .mempool_and_view(move |pool| pool.get(&txid).cloned())?;
+    find_at(view, &txid, unconfirmed.as_deref())?.ok_or_else(|| {
         RpcError::not_found(
             "No such mempool or blockchain transaction. Use \
             gettransaction for wallet transactions.",
@@ -135,21 +131,20 @@ fn find(call: &Call<'_>, txid: &Txid) -> Result<Found, RpcError> {
     })
 }
 
-fn find_in_chain(call: &Call<'_>, txid: &Txid) -> Result<Option<Found>, RpcError> {
-    let found = db_read(call.context.reader().transaction(txid))?;
-    let found = found.map(
-        |TxLocation {
-             tx, block, index, ..
-         }| Found {
-            tx,
-            location: Some((block, usize::try_from(index).unwrap_or(usize::MAX))),
-        },
-    );
-    Ok(found)
+fn find_at(
+    view: ChainReader,
+    txid: &Txid,
+    unconfirmed: Option<&Transaction>,
+) -> Result<Option<Found>, RpcError> {
+    let found = match db_read(view.transaction(txid))? {
+        Some(found) => Some((found.tx, Some((found.block, found.index as usize)))),
+        None => unconfirmed.map(|tx| (tx.clone(), None)),
+    };
+    Ok(found.map(|(tx, location)| Found { view, tx, location }))
 }
 
 fn find_in_block(call: &Call<'_>, txid: &Txid, hash: BlockHash) -> Result<Found, RpcError> {
-    let reader = call.context.reader();
+    let reader = call.context.view();
     if reader.header_info(&hash).is_none() {
         return Err(RpcError::not_found("Block hash not found"));
     }
@@ -165,16 +160,17 @@ fn find_in_block(call: &Call<'_>, txid: &Txid, hash: BlockHash) -> Result<Found,
     Ok(Found {
         tx,
         location: Some((hash, index)),
+        view: reader,
     })
 }
 
 /// The coins that a transaction spent, from its block's undo data. Only available on the active
 /// chain.
-fn spent_coins(call: &Call<'_>, found: &Found) -> Result<Option<Vec<Coin>>, RpcError> {
+fn spent_coins(found: &Found) -> Result<Option<Vec<Coin>>, RpcError> {
     let Some((hash, index)) = found.location.filter(|_| !found.tx.is_coinbase()) else {
         return Ok(None);
     };
-    let reader = call.context.reader();
+    let reader = &found.view;
     let (Some(undo), Some(block)) = (db_read(reader.undo(&hash))?, db_read(reader.block(&hash))?)
     else {
         return Ok(None);

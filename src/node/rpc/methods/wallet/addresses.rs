@@ -10,7 +10,6 @@ use super::descriptors::put_descriptor;
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, db_read, truncated};
 use crate::rpc::json::amount::amount;
-use crate::rpc::methods::consistent_read::read_consistent;
 use crate::rpc::results::{DecimalAmount, GetAddressBalance};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::wallet::{
@@ -387,39 +386,35 @@ fn many_transactions() -> usize {
     crate::limit(2_000, 100)
 }
 
-/// The number of transactions and the balances of any address, read at one tip unless blocks arrive
-/// faster than the read. The mempool is read first, so a transaction mined in between counts once,
-/// as confirmed.
+/// The number of transactions and the balances of any address. A wallet may be at a later tip than
+/// the mempool was; a transaction that was mined in between counts once, as confirmed.
 fn address_balance(
     context: &RpcContext,
     address: PubkeyHash,
 ) -> Result<(usize, (Amount, Balances)), RpcError> {
-    let reader = context.reader();
+    let (pending, reader) =
+        context.mempool_and_view(move |pool| pool.address_transactions(&address))?;
     let is_large = reader
         .each_history_since(&address, 0)
         .nth(many_transactions())
         .is_some();
-    let read = || {
-        let pending = context.mempool.address_transactions_blocking(address);
-        let involved = AddressCoins::involved(&pending);
-        let query = |store: &TxStore| store.address_coins(address, &involved);
-        if is_large
-            && let Some((count, coins)) = context
+    let involved = AddressCoins::involved(&pending);
+    let query = |store: &TxStore| store.address_coins(address, &involved);
+    if is_large
+        && let Some((count, coins)) =
+            context
                 .wallet
-                .find_in_stores(&context.wallet_context(), query)
-        {
-            return Ok((count, coins.balances(&pending)?));
-        }
-        let at = BalanceContext {
-            tip_height: db_read(reader.coin_stats())?.height,
-            coinbase_maturity: wallet::coinbase_confirmations(context.spec()),
-        };
-        let coins = AddressCoins::read(at, address, reader.each_address_coin(&address), &involved);
-        Ok((
-            db_read(reader.history_len(&address))?,
-            db_read(coins)?.balances(&pending)?,
-        ))
+                .find_in_stores(&context.wallet_context(), &address, query)
+    {
+        return Ok((count, coins.balances(&pending)?));
+    }
+    let at = BalanceContext {
+        tip_height: reader.tip().height,
+        coinbase_maturity: wallet::coinbase_confirmations(context.spec()),
     };
-    // UTXO statistics are written atomically with the coins; the tip is published later.
-    Ok(read_consistent(|| db_read(reader.coin_stats()), read)?.0)
+    let coins = AddressCoins::read(at, address, reader.each_address_coin(&address), &involved);
+    Ok((
+        db_read(reader.history_len(&address))?,
+        db_read(coins)?.balances(&pending)?,
+    ))
 }

@@ -369,13 +369,13 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_synced(|open| {
         let mut view = View::new(call, open, call.args.text("label"));
         view.include_change = call.args.boolean("include_change").unwrap_or(false);
-        // Walk back from the given block to the active chain.
+        // Walk back from the given block to the wallet's chain.
         view.include_conflicted = true;
         let (mut at, mut fork, mut removed) = (since, None, Vec::new());
         while let Some(hash) = at {
             let info = reader.header_info(&hash);
             let info = info.ok_or_else(|| RpcError::not_found("Block not found"))?;
-            if info.in_active_chain {
+            if reader.ancestor(&open.tx_store.tip().0, info.height) == Some(hash) {
                 fork = Some(info.height);
                 break;
             }

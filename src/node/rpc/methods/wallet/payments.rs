@@ -1,13 +1,12 @@
 //! `listpayments` and `getpayment`: what has become of each payment.
 
 use itertools::Either;
-use quarry_core::primitives::Amount;
 use serde_json::json;
 
 use crate::rpc::results::{DecimalAmount, ListPayments, PaymentEntry, RewardTotals};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::WalletTx;
-use crate::wallet_service::fate::{Effect, Fate, id_of, total};
+use crate::wallet::{Total, WalletTx};
+use crate::wallet_service::fate::{Effect, Fate, id_of};
 use crate::wallet_service::{Error, OpenWallet, idempotency};
 
 pub(crate) const GETPAYMENT: Method = Method {
@@ -56,35 +55,30 @@ fn getpayment(call: &Call<'_>) -> RpcResult {
 fn listpayments(call: &Call<'_>) -> RpcResult {
     let count: usize = call.args.integer("count")?.unwrap_or(20);
     call.read_wallet(|open| {
-        let (mut payments, mut omitted) = (Vec::new(), 0);
-        let [mut kept, mut lost] = [(0, Amount::ZERO); 2];
-        let listed = match call.args.text("id") {
+        let store = &*open.tx_store;
+        let (listed, all, [kept, lost]) = match call.args.text("id") {
             Some(id) => {
-                Either::Left(idempotency::find(&call.wallet_context(), open, id).into_iter())
+                let found = idempotency::find(&call.wallet_context(), open, id).into_iter();
+                let all = found.len();
+                (Either::Left(found), all, [Total::default(); 2])
             }
-            None => Either::Right(open.tx_store.newest_first()),
+            None => (
+                Either::Right(store.newest_payments()),
+                store.transaction_count(),
+                store.reward_totals(),
+            ),
         };
-        for tx in listed {
-            if tx.is_coinbase {
-                let sum = if tx.place.is_confirmed() {
-                    &mut kept
-                } else {
-                    &mut lost
-                };
-                let amount = sum.1.checked_add(total(&tx.credits));
-                *sum = (sum.0 + 1, amount.unwrap_or(Amount::MAX));
-            } else if payments.len() < count {
-                payments.push(entry(call, open, &tx));
-            } else {
-                omitted += 1;
-            }
-        }
+        let mut payments: Vec<_> = listed
+            .take(count)
+            .map(|tx| entry(call, open, &tx))
+            .collect();
         payments.reverse();
+        let omitted = all.saturating_sub(kept.count + lost.count + payments.len());
         let rewards = RewardTotals {
-            count: kept.0,
-            amount: DecimalAmount(kept.1),
-            lost_count: lost.0,
-            lost_amount: DecimalAmount(lost.1),
+            count: kept.count,
+            amount: DecimalAmount(kept.amount()),
+            lost_count: lost.count,
+            lost_amount: DecimalAmount(lost.amount()),
         };
         Ok(json!(ListPayments {
             payments,

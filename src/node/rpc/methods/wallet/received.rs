@@ -12,8 +12,9 @@ use super::options::INCLUDE_WATCHONLY;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::amount;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::{Detail, Received};
 use crate::wallet_service::OpenWallet;
-use crate::wallet_service::addresses::{Received, labelled, received_totals};
+use crate::wallet_service::addresses::labelled;
 
 const IMMATURE: Param = optional(
     "include_immature_coinbase",
@@ -84,21 +85,21 @@ pub(crate) const LISTRECEIVEDBYLABEL: Method = Method {
 fn received(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
-    needs_txids: impl Fn(&PubkeyHash) -> bool,
+    addresses: impl IntoIterator<Item = PubkeyHash>,
+    detail: Detail,
 ) -> Result<BTreeMap<PubkeyHash, Received>, RpcError> {
     let least: i64 = call.args.integer("minconf")?.unwrap_or(1);
     let immature = call.args.boolean("include_immature_coinbase");
-    Ok(received_totals(
-        open,
-        least,
-        immature.unwrap_or(false),
-        needs_txids,
-    ))
+    let addresses = addresses.into_iter().collect();
+    Ok(open
+        .tx_store
+        .received(&addresses, least, immature.unwrap_or(false), detail))
 }
 
 /// Formats a received total, capped at `MAX_MONEY`. It includes spent outputs, so it can exceed the
 /// money supply.
-fn units(units: u64) -> Value {
+fn units(units: u128) -> Value {
+    let units = units.try_into().unwrap_or(u64::MAX);
     amount(Amount::from_units(units).unwrap_or(Amount::MAX))
 }
 
@@ -111,7 +112,7 @@ fn getreceivedbyaddress(call: &Call<'_>) -> RpcResult {
                 "Address not found in wallet",
             ));
         }
-        let all = received(call, open, |_| false)?;
+        let all = received(call, open, [hash], Detail::Units)?;
         Ok(units(all.get(&hash).map_or(0, |sum| sum.units)))
     })
 }
@@ -122,9 +123,13 @@ fn getreceivedbylabel(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_synced(|open| {
         let labelled = labelled(open.wallet, coin_type);
         let mut with_label = labelled.iter().filter(|(_, (label, _))| label == wanted);
-        let all = received(call, open, |_| false)?;
-        let sums = with_label.clone().filter_map(|(hash, _)| all.get(hash));
-        let sum = sums.map(|sum| sum.units).sum();
+        let all = received(
+            call,
+            open,
+            with_label.clone().map(|it| *it.0),
+            Detail::Units,
+        )?;
+        let sum = all.values().map(|sum| sum.units).sum();
         match with_label.next() {
             Some(_) => Ok(units(sum)),
             None => Err(RpcError::new(
@@ -152,7 +157,7 @@ fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_synced(|open| {
         let mut listed = labelled(open.wallet, spec.coin_type);
         listed.retain(|hash, (_, is_own)| *is_own && filter.is_none_or(|wanted| wanted == *hash));
-        let all = received(call, open, |hash| listed.contains_key(hash))?;
+        let all = received(call, open, listed.keys().copied(), Detail::Txids)?;
         let nothing = Received::default();
         let rendered = listed
             .iter()
@@ -176,9 +181,10 @@ fn listreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let with_empty = call.args.boolean("include_empty").unwrap_or(false);
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
-        let all = received(call, open, |_| false)?;
-        let mut by_label: BTreeMap<String, Option<(u64, i64)>> = BTreeMap::new();
-        for (hash, (label, is_own)) in labelled(open.wallet, coin_type) {
+        let labelled = labelled(open.wallet, coin_type);
+        let all = received(call, open, labelled.keys().copied(), Detail::Confirmations)?;
+        let mut by_label: BTreeMap<String, Option<(u128, i64)>> = BTreeMap::new();
+        for (hash, (label, is_own)) in labelled {
             if !is_own {
                 continue;
             }

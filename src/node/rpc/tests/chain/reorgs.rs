@@ -104,6 +104,75 @@ fn results_are_consistent_with_one_tip_during_reorgs() {
     });
 }
 
+/// Two branches that share no block take turns, and the longer one grows. Each reorg takes several
+/// write batches, whose tips no answer may show.
+///
+/// Covers scenario R10.
+#[test]
+fn balances_are_right_for_one_tip_beside_blocks_and_reorgs() {
+    let node = Node::new();
+    let address = node.call("getnewaddress", json!([]));
+    let mine = |count: u32| node.call("generatetoaddress", json!([count, address]));
+    let long = json!([mine(95)[0]]);
+    node.call("invalidateblock", long.clone());
+    node.chain.extend(20);
+    mine(70);
+    let balance_at = |height: &Value| match height.as_u64().unwrap() {
+        90 => 70.0 * 50.0,
+        height @ 95..=107 => height as f64 * 50.0,
+        other => panic!("no tip has the height {other}"),
+    };
+    let descriptor = format!("addr({})", address.as_str().unwrap());
+    std::thread::scope(|scope| {
+        let changes = scope.spawn(|| {
+            for _ in 0..6 {
+                node.call("reconsiderblock", long.clone());
+                mine(2);
+                node.call("invalidateblock", long.clone());
+            }
+        });
+        let mut is_last = false;
+        while !is_last {
+            is_last = changes.is_finished();
+            let scan = node.call("scantxoutset", json!(["start", [descriptor]]));
+            assert_eq!(scan["total_amount"], balance_at(&scan["height"]));
+            let wallet = node.call("getbalances", json!([]));
+            assert_eq!(
+                wallet["mine"]["trusted"],
+                balance_at(&wallet["lastprocessedblock"]["height"])
+            );
+            let found = node.call("getaddressbalance", json!([address]));
+            let count = &found["transactions"];
+            assert_eq!(
+                found["balance"],
+                balance_at(&if *count == 70 {
+                    json!(90)
+                } else {
+                    count.clone()
+                })
+            );
+        }
+    });
+    assert!(node.chain.reader().rollback_count() > 13);
+}
+
+#[test]
+fn payment_is_found_throughout_a_deep_rollback() {
+    let node = Node::new();
+    let blocks = node.chain.extend(300);
+    let tx = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)]);
+    let last = node.chain.block_on(blocks[299].hash(), vec![tx.clone()], 0);
+    node.chain.submit(&last).unwrap();
+    std::thread::scope(|scope| {
+        let rollback = scope.spawn(|| node.call("invalidateblock", json!([blocks[1].hash()])));
+        let mut is_last = false;
+        while !is_last {
+            is_last = rollback.is_finished();
+            assert_eq!(node.call("gettxout", json!([tx.txid(), 0]))["value"], 49.0);
+        }
+    });
+}
+
 /// Stops the reorg thread on drop, so that the scope can join it after a failed assertion.
 struct Ends<'s>(&'s AtomicBool);
 

@@ -8,10 +8,12 @@
 //! - Nothing panics if a row is absent, because an unreadable row counts as absent.
 
 mod rows;
+mod tables;
 #[cfg(test)]
 mod tests;
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ops::{RangeFrom, RangeInclusive};
 
 use itertools::{Either, Itertools};
@@ -21,7 +23,9 @@ use rows::{
     output_key, position,
 };
 use serde::{Deserialize, Serialize};
+use tables::{CoinIndex, Transactions};
 
+use super::Total;
 use super::transaction::{TxStatus, WalletTx};
 use crate::storage::{AnyTable, Order, Table};
 
@@ -35,18 +39,17 @@ const MAX_SORTED: usize = if cfg!(test) { 8 } else { 50_000 };
 /// The wallet's confirmed transactions, with indexes of their unspent outputs.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Confirmed {
-    /// By position.
-    transactions: Table<b'T', 8, TxRow>,
-    /// By txid.
+    transactions: Transactions,
+    /// By txid, except the rewards that are found through their first output.
     locations: Table<b'L', 32, Location>,
     /// Credits by outpoint.
     outputs: Table<b'O', 36, OutputRow>,
     /// UTXOs by kind, position and output index.
-    by_age: Table<b'U', 13, CoinRow>,
+    by_age: CoinIndex<b'U', b'X', 13>,
     /// UTXOs by descending value, position and output index.
-    by_value: Table<b'V', 20, CoinRow>,
+    by_value: CoinIndex<b'V', b'Y', 20>,
     /// UTXOs by address, and then as in `by_value`.
-    by_address: Table<b'A', 40, CoinRow>,
+    by_address: CoinIndex<b'A', b'Z', 40>,
     /// UTXOs by origin, position and output index. Rewards are in that order in `by_age` instead.
     by_origin: Table<b'G', 16, CoinRow>,
     addresses: Table<b'S', 20, AddressRow>,
@@ -59,6 +62,7 @@ pub(super) struct Confirmed {
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct Counters {
     transactions: usize,
+    pub(super) rewards: Total,
     /// No unsaved transaction has a lower position. Reading from there skips the deleted rows.
     first_unsaved: Option<Position>,
     /// Likewise, no transaction has a higher position.
@@ -66,14 +70,18 @@ pub(super) struct Counters {
 }
 
 impl Confirmed {
-    pub(super) fn tables(&mut self) -> [&mut dyn AnyTable; 9] {
+    pub(super) fn tables(&mut self) -> [&mut dyn AnyTable; 13] {
         [
-            &mut self.transactions,
+            &mut self.transactions.rewards,
+            &mut self.transactions.payments,
             &mut self.locations,
             &mut self.outputs,
-            &mut self.by_age,
-            &mut self.by_value,
-            &mut self.by_address,
+            &mut self.by_age.rows,
+            &mut self.by_age.bits,
+            &mut self.by_value.rows,
+            &mut self.by_value.bits,
+            &mut self.by_address.rows,
+            &mut self.by_address.bits,
             &mut self.by_origin,
             &mut self.addresses,
             &mut self.unsaved,
@@ -84,8 +92,10 @@ impl Confirmed {
     pub(super) fn push(&mut self, tx: &WalletTx) {
         let row = TxRow::new(tx);
         let location = row.location;
-        self.transactions.insert(location.position(), row);
-        self.locations.insert(tx.txid.to_bytes(), location);
+        self.transactions.insert(row);
+        if needs_location_row(tx, location) {
+            self.locations.insert(tx.txid.to_bytes(), location);
+        }
         self.counters.last = self.counters.last.max(location.position());
         for (point, _) in &tx.debits {
             self.set_spender(*point, Some(RawTxid(tx.txid)));
@@ -111,7 +121,9 @@ impl Confirmed {
         let was_unsaved = self.unsaved.get(&location.position()).is_some();
         self.remove_unsaved(&tx.place);
         self.transactions.remove(location.position());
-        self.locations.remove(tx.txid.to_bytes());
+        if needs_location_row(&tx, location) {
+            self.locations.remove(tx.txid.to_bytes());
+        }
         for (point, output) in outputs_of(&tx, location, self.origin_of(&tx, location)) {
             self.outputs.remove(output_key(&point));
             self.set_unspent(point, &output, false);
@@ -166,15 +178,10 @@ impl Confirmed {
             (false, true) => self.by_origin.insert(by_origin, row),
             (false, false) => self.by_origin.remove(by_origin),
         }
-        if is_unspent {
-            self.by_age.insert(by_age, row);
-            self.by_value.insert(by_value, row);
-            self.by_address.insert(by_address, row);
-        } else {
-            self.by_age.remove(by_age);
-            self.by_value.remove(by_value);
-            self.by_address.remove(by_address);
-        }
+        let row = is_unspent.then_some(row);
+        self.by_age.set(by_age, row);
+        self.by_value.set(by_value, row);
+        self.by_address.set(by_address, row);
     }
 
     /// Adds a transaction to the totals with a `sign` of 1, and removes it with -1.
@@ -182,17 +189,27 @@ impl Confirmed {
         let step = |count: usize| count.saturating_add_signed(sign.into());
         self.counters.transactions = step(self.counters.transactions);
         let signed = |value: Amount| value.units().cast_signed() * i64::from(sign);
-        let credits = tx.credits.iter().map(|it| (it.hash, signed(it.value)));
-        let debits = tx
-            .debits
-            .iter()
-            .map(|(_, it)| (it.pubkey_hash, -signed(it.value)));
-        for (hash, change) in credits.chain(debits).into_grouping_map().sum() {
-            let before = self.address(&hash).unwrap_or_default();
-            let after = AddressRow {
-                transactions: step(before.transactions),
-                units: before.units.saturating_add_signed(change),
+        if tx.is_coinbase {
+            self.counters.rewards.add(sign, &tx.credits);
+        }
+        let mut rows = BTreeMap::new();
+        let stored = |hash: &PubkeyHash| self.address(hash).unwrap_or_default();
+        for credit in &tx.credits {
+            let row = rows.entry(credit.hash).or_insert_with_key(stored);
+            row.units = row.units.saturating_add_signed(signed(credit.value));
+            let received = if tx.is_coinbase {
+                &mut row.mined
+            } else {
+                &mut row.paid
             };
+            received.add(sign, &[*credit]);
+        }
+        for (_, coin) in &tx.debits {
+            let row = rows.entry(coin.pubkey_hash).or_insert_with_key(stored);
+            row.units = row.units.saturating_add_signed(-signed(coin.value));
+        }
+        for (hash, mut after) in rows {
+            after.transactions = step(after.transactions);
             match after.transactions {
                 0 => self.addresses.remove(hash.to_bytes()),
                 _ => self.addresses.insert(hash.to_bytes(), after),
@@ -211,15 +228,14 @@ impl Confirmed {
         let mut after = before.clone();
         change(&mut after);
         if after != before {
-            let row = TxRow::new(&after);
-            self.transactions.insert(row.location.position(), row);
+            self.transactions.insert(TxRow::new(&after));
         }
         Some(after.place)
     }
 
     /// Lists a transaction as missing from the history. Returns `false` if it is not confirmed.
     pub(super) fn add_unsaved(&mut self, txid: &Txid) -> bool {
-        let Some(position) = self.locations.get(txid.as_bytes()).map(|it| it.position()) else {
+        let Some(position) = self.position_of(txid) else {
             return false;
         };
         self.unsaved.insert(position, ());
@@ -251,17 +267,61 @@ impl Confirmed {
     }
 
     pub(super) fn contains(&self, txid: &Txid) -> bool {
-        self.status(txid).is_some()
+        self.position_of(txid).is_some()
     }
 
     /// Assembles a transaction, in time linear in its inputs and outputs.
     pub(super) fn get(&self, txid: &Txid) -> Option<WalletTx> {
-        let position = self.locations.get(txid.as_bytes())?.position();
+        let position = self.position_of(txid)?;
         Some(self.transactions.get(&position)?.transaction())
     }
 
     pub(super) fn status(&self, txid: &Txid) -> Option<TxStatus> {
-        Some(self.locations.get(txid.as_bytes())?.status())
+        match self.locations.get(txid.as_bytes()) {
+            Some(location) => Some(location.status()),
+            None => Some(
+                self.transactions
+                    .get(&self.position_by_output(*txid)?)?
+                    .location
+                    .status(),
+            ),
+        }
+    }
+
+    fn position_of(&self, txid: &Txid) -> Option<Position> {
+        // A moved wallet reads its whole history before it has any block.
+        if self.counters.transactions == 0 {
+            return None;
+        }
+        let by_location = || Some(self.locations.get(txid.as_bytes())?.position());
+        self.position_by_output(*txid).or_else(by_location)
+    }
+
+    fn position_by_output(&self, txid: Txid) -> Option<Position> {
+        let output = self.outputs.get(&output_key(&OutPoint { txid, vout: 0 }))?;
+        Some(position(output.coin.height, output.index))
+    }
+
+    /// Returns the transactions other than rewards at or above `height`.
+    pub(super) fn payments(&self, height: u32, order: Order) -> impl Iterator<Item = WalletTx> {
+        let rows = self
+            .transactions
+            .payments
+            .range(position(height, 0)..=[0xff; 8], order);
+        rows.map(|(_, row)| row.transaction())
+    }
+
+    pub(super) fn reward_at(&self, height: u32) -> Option<Txid> {
+        Some(self.transactions.rewards.get(&position(height, 0))?.txid.0)
+    }
+
+    /// Returns the rewards, newest first.
+    pub(super) fn rewards(&self) -> impl Iterator<Item = WalletTx> {
+        let rows = self
+            .transactions
+            .rewards
+            .range([0; 8]..=self.counters.last, Order::Descending);
+        rows.map(|(_, row)| row.transaction())
     }
 
     /// Returns the transactions at or above `height`.
@@ -344,7 +404,10 @@ impl Confirmed {
     fn coins_since(&self, kinds: &[u8], height: u32) -> impl Iterator<Item = (OutPoint, Coin)> {
         let of_kind = |kind: &u8| {
             let keys = key(&[&[*kind], &height.to_be_bytes()], 0)..=key(&[&[*kind]], 0xff);
-            Box::new(self.by_age.range(keys, Order::Ascending))
+            Box::new(
+                self.by_age
+                    .range(keys, Order::Ascending, &self.transactions),
+            )
         };
         let rows = kinds
             .iter()
@@ -365,7 +428,9 @@ impl Confirmed {
             );
         }
         let keys = key(&[hash.as_bytes()], 0)..=key(&[hash.as_bytes()], 0xff);
-        let rows = self.by_address.range(keys, Order::Ascending);
+        let rows = self
+            .by_address
+            .range(keys, Order::Ascending, &self.transactions);
         // The position and the output index follow the address and the value.
         let rows = rows.sorted_unstable_by(|one, other| one.0[28..].cmp(&other.0[28..]));
         Either::Right(rows.map(|(_, row)| row.parts()))
@@ -389,16 +454,24 @@ impl Confirmed {
                 let keys = key(&[&hash, &first], 0)..=key(&[&hash, &last], 0xff);
                 Either::Left(
                     self.by_address
-                        .range(keys, order)
+                        .range(keys, order, &self.transactions)
                         .map(|(_, row)| row.parts()),
                 )
             }
             None => {
                 let keys = key(&[&first], 0)..=key(&[&last], 0xff);
-                Either::Right(self.by_value.range(keys, order).map(|(_, row)| row.parts()))
+                Either::Right(
+                    self.by_value
+                        .range(keys, order, &self.transactions)
+                        .map(|(_, row)| row.parts()),
+                )
             }
         }
     }
+}
+
+fn needs_location_row(tx: &WalletTx, location: Location) -> bool {
+    location.index > 0 || tx.credits.first().is_none_or(|credit| credit.vout > 0)
 }
 
 /// Returns a transaction's credits as unspent outputs.

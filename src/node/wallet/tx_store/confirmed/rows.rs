@@ -4,7 +4,7 @@
 use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Txid};
 use serde::{Deserialize, Serialize};
 
-use crate::wallet::tx_store::{Payee, TxStatus, WalletTx};
+use crate::wallet::tx_store::{Payee, Total, TxStatus, WalletTx};
 
 /// A transaction's height and its index in the block. Integers in keys are big-endian, so that
 /// positions sort in chain order.
@@ -106,14 +106,17 @@ pub(crate) struct AddressRow {
     pub transactions: usize,
     /// The value of its UTXOs, in satoshis.
     pub units: u64,
+    /// All its credits, spent or not, in rewards and in other transactions.
+    pub mined: Total,
+    pub paid: Total,
 }
 
-type PayeeRow = (u32, PubkeyHash, Amount);
+type PayeeRow = (u32, [u8; 20], Amount);
 
 /// A confirmed [`WalletTx`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct TxRow {
-    txid: RawTxid,
+    pub txid: RawTxid,
     pub location: Location,
     seen: u64,
     is_coinbase: bool,
@@ -137,7 +140,11 @@ impl TxRow {
         else {
             unreachable!("callers store only confirmed transactions");
         };
-        let rows = |all: &[Payee]| all.iter().map(|it| (it.vout, it.hash, it.value)).collect();
+        let rows = |all: &[Payee]| {
+            all.iter()
+                .map(|it| (it.vout, it.hash.to_bytes(), it.value))
+                .collect()
+        };
         Self {
             txid: RawTxid(tx.txid),
             location: Location {
@@ -160,8 +167,23 @@ impl TxRow {
         }
     }
 
+    pub fn first_credit(&self) -> Option<CoinRow> {
+        let &(vout, hash, value) = self.credits.first()?;
+        let coin = Coin {
+            value,
+            pubkey_hash: PubkeyHash::from_bytes(hash),
+            height: self.location.height,
+            is_coinbase: self.is_coinbase,
+        };
+        Some(CoinRow(self.txid, vout, coin))
+    }
+
     pub fn transaction(&self) -> WalletTx {
-        let payee = |&(vout, hash, value): &PayeeRow| Payee { vout, hash, value };
+        let payee = |&(vout, hash, value): &PayeeRow| Payee {
+            vout,
+            hash: PubkeyHash::from_bytes(hash),
+            value,
+        };
         WalletTx {
             txid: self.txid.0,
             place: self.location.status(),

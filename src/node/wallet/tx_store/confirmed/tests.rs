@@ -50,7 +50,7 @@ fn next(list: &[WalletTx], [spends, pays, bits]: [u8; 3]) -> WalletTx {
         place: TxStatus::Block {
             hash: BlockHash::from_bytes([u8::try_from(height).expect("low"); 32]),
             height,
-            index: id.into(),
+            index: list.iter().filter(|tx| block_of(tx).1 == height).count() as u32,
             time: 1_000 + height,
         },
         seen: spends.into(),
@@ -69,6 +69,7 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
     itertools::assert_equal(tables.since(low, Order::Ascending), newer.cloned());
     for tx in list {
         assert_eq!(tables.get(&tx.txid).as_ref(), Some(tx));
+        assert_eq!(tables.status(&tx.txid), Some(tx.place));
         for (point, coin) in &tx.debits {
             assert_eq!(tables.spender(point), Some(tx.txid));
             assert_eq!(
@@ -96,7 +97,22 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
             tx.credits.iter().any(|it| it.hash == hash)
                 || tx.debits.iter().any(|it| it.1.pubkey_hash == hash)
         };
+        let [mined, paid] = [true, false].map(|is_coinbase| {
+            let credits = list
+                .iter()
+                .filter(|tx| tx.is_coinbase == is_coinbase)
+                .flat_map(|tx| &tx.credits);
+            let units = credits
+                .filter(|it| it.hash == hash)
+                .map(|it| u128::from(it.value.units()));
+            Total {
+                count: units.clone().count(),
+                units: units.sum(),
+            }
+        });
         let totals = AddressRow {
+            mined,
+            paid,
             transactions: list.iter().filter(uses).count(),
             units: tables.coins_of(hash).map(|it| it.1.value.units()).sum(),
         };
@@ -149,7 +165,7 @@ fn origin(list: &[WalletTx], txid: Txid) -> u32 {
 }
 
 /// The number of transactions, and of the rows in each table. `compare` checks their content.
-fn rows_of(tables: &Confirmed) -> (usize, [usize; 9]) {
+fn rows_of(tables: &Confirmed) -> (usize, [usize; 13]) {
     (tables.len(), tables.clone().tables().map(|it| it.changes()))
 }
 

@@ -1,0 +1,49 @@
+//! [`View`]: the chain at one tip, on a RocksDB snapshot (decision 38 in `docs/dev/decisions`).
+
+use std::sync::Arc;
+
+use quarry_core::primitives::BlockHash;
+
+use super::archive::Archive;
+use super::block_index::BlockIndex;
+use super::reader::Tip;
+use crate::storage::Store;
+
+/// What [`ChainReader::view`](super::ChainReader::view) reads instead of the current state.
+pub(super) struct View {
+    pub snapshot: Store,
+    pub tip: Tip,
+    /// The block index's count of rollbacks at that tip.
+    rollbacks: u64,
+}
+
+impl View {
+    /// Takes a snapshot. Only the chain thread knows when the database and the block index agree.
+    pub fn new(store: &Store, block_index: &BlockIndex) -> Arc<Self> {
+        Arc::new(Self {
+            snapshot: store.snapshot(),
+            tip: Tip::of(block_index),
+            rollbacks: block_index.change_counts().1,
+        })
+    }
+
+    /// Whether the active chain has only grown since this view.
+    pub const fn is_prefix_of(&self, block_index: &BlockIndex) -> bool {
+        self.rollbacks == block_index.change_counts().1
+    }
+
+    pub fn hash_at(
+        &self,
+        store: &Arc<Store>,
+        block_index: &BlockIndex,
+        height: u32,
+    ) -> Option<BlockHash> {
+        if height > self.tip.height {
+            None
+        } else if self.is_prefix_of(block_index) {
+            block_index.active_at(height)
+        } else {
+            Archive(Arc::clone(store)).checked(self.snapshot.hash_at(height))?
+        }
+    }
+}

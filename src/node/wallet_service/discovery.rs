@@ -1,0 +1,176 @@
+//! Address discovery: which addresses a wallet watches beyond those that it has revealed, and which
+//! of them have been paid.
+
+use std::cell::RefCell;
+use std::collections::{BTreeSet, HashSet};
+
+use quarry_core::primitives::PubkeyHash;
+
+use super::context::WalletContext;
+use super::error::{Error, db_read};
+use super::rescan::is_used_up_to;
+use crate::chain::ChainReader;
+use crate::wallet::{AddressRanges, LOOKAHEAD, Wallet};
+
+pub(super) struct Discovery {
+    coin_type: u32,
+    /// The wallet's revealed address counts when `lookahead` was computed.
+    extent: AddressRanges,
+    /// Addresses that are watched but not yet revealed.
+    lookahead: HashSet<PubkeyHash>,
+    /// The unrevealed addresses that [`Self::owns`] has accepted. The store takes it as a `Fn`.
+    paid: RefCell<BTreeSet<PubkeyHash>>,
+}
+
+impl Discovery {
+    /// Reveals the used addresses, and derives the lookahead.
+    pub(super) fn new(
+        context: &WalletContext,
+        view: &ChainReader,
+        wallet: &mut Wallet,
+    ) -> Result<Self, Error> {
+        let coin_type = context.spec().coin_type;
+        let is_used = |hash: &_| Ok(db_read(view.has_history(hash))? || context.is_used(hash)?);
+        discover_imported(wallet, coin_type, is_used)?;
+        let derived = discover_derived(view, wallet)?;
+        let lookahead = derived.unwrap_or_else(|| wallet.unrevealed(coin_type, LOOKAHEAD, None));
+        Ok(Self {
+            coin_type,
+            extent: wallet.address_ranges(coin_type),
+            lookahead: lookahead.into_iter().collect(),
+            paid: RefCell::default(),
+        })
+    }
+
+    pub(super) fn watched(&self, wallet: &Wallet) -> impl Iterator<Item = PubkeyHash> {
+        wallet
+            .watched(self.coin_type)
+            .chain(self.lookahead.iter().copied())
+    }
+
+    pub(super) fn watches(&self, wallet: &Wallet, hash: &PubkeyHash) -> bool {
+        wallet.watches(self.coin_type, hash) || self.lookahead.contains(hash)
+    }
+
+    pub(super) fn is_unrevealed(&self, wallet: &Wallet, hash: &PubkeyHash) -> bool {
+        (self.lookahead.contains(hash) && !wallet.watches(self.coin_type, hash))
+            || wallet.is_unrevealed(self.coin_type, hash)
+    }
+
+    /// Returns [`Self::watches`] as a predicate for the store. It notes the addresses to reveal.
+    pub(super) fn owns(&self, wallet: &Wallet) -> impl Fn(&PubkeyHash) -> bool {
+        |hash| {
+            let is_watched = self.watches(wallet, hash);
+            if is_watched && self.is_unrevealed(wallet, hash) {
+                self.paid.borrow_mut().insert(*hash);
+            }
+            is_watched
+        }
+    }
+
+    /// Reveals those addresses. Returns whether the wallet has gained any.
+    pub(super) fn reveal_paid(&self, wallet: &mut Wallet) -> Result<bool, Error> {
+        let paid: Vec<PubkeyHash> = self.paid.take().into_iter().collect();
+        Ok(!paid.is_empty() && wallet.mark_used(self.coin_type, &paid)?)
+    }
+
+    /// Reveals the addresses that the chain pays, and [extends the lookahead](Self::extend). A rescan
+    /// would find only one gap limit of them at a time.
+    pub(super) fn reveal_used(
+        &mut self,
+        context: &WalletContext,
+        view: &ChainReader,
+        wallet: &mut Wallet,
+        height: u32,
+    ) -> Result<bool, Error> {
+        discover_derived(view, wallet)?;
+        discover_imported(wallet, self.coin_type, |hash| {
+            db_read(view.has_history(hash))
+        })?;
+        self.extend(context, view, wallet, height)
+    }
+
+    /// Extends the lookahead after addresses were revealed or imported. Returns `false` if a new
+    /// address may have history that a store at `height` lacks, which requires a full rescan.
+    pub(super) fn extend(
+        &mut self,
+        context: &WalletContext,
+        view: &ChainReader,
+        wallet: &Wallet,
+        height: u32,
+    ) -> Result<bool, Error> {
+        let coin_type = self.coin_type;
+        let extent = wallet.address_ranges(coin_type);
+        if extent == self.extent {
+            return Ok(true);
+        }
+        let Some(mut added) = wallet.imported_since(coin_type, &self.extent) else {
+            return Ok(false);
+        };
+        let external = extent.external.checked_sub(self.extent.external);
+        let change = extent.change.checked_sub(self.extent.change);
+        let before = (!self.lookahead.is_empty()).then_some(&self.extent);
+        match (external.zip(change), before) {
+            (Some((0, 0)), None) | (Some((..=LOOKAHEAD, ..=LOOKAHEAD)), Some(_)) => {}
+            (Some(_), Some(before)) => {
+                let skipped = wallet.addresses(coin_type).into_iter().filter(|it| {
+                    let next = if it.is_change() {
+                        before.change
+                    } else {
+                        before.external
+                    };
+                    !it.is_imported && it.index >= next.saturating_add(LOOKAHEAD)
+                });
+                added.extend(skipped.map(|it| it.hash));
+            }
+            // The wallet has lost addresses, or had no account for this network. A restored phrase
+            // may have old history there.
+            (None, _) | (Some(_), None) => return Ok(false),
+        }
+        let lookahead = wallet.unrevealed(coin_type, LOOKAHEAD, before);
+        for hash in lookahead.iter().chain(&added) {
+            if context.is_in_mempool(hash) || is_used_up_to(view, hash, height)? {
+                return Ok(false);
+            }
+        }
+        self.lookahead
+            .retain(|hash| !wallet.watches(coin_type, hash));
+        self.lookahead.extend(lookahead);
+        self.extent = extent;
+        Ok(true)
+    }
+}
+
+/// Reveals the addresses of the phrase that the chain pays. If there is none, returns the unrevealed
+/// addresses that it has tried, because deriving them is much of the cost of a start.
+fn discover_derived(
+    view: &ChainReader,
+    wallet: &mut Wallet,
+) -> Result<Option<Vec<PubkeyHash>>, Error> {
+    let (coin_type, mut may_be_used) = (view.spec().coin_type, view.history_filter());
+    let (mut tried, mut failure) = (Vec::new(), Ok(()));
+    let used = wallet.undiscovered(coin_type, |hash| {
+        tried.push(*hash);
+        may_be_used(hash)
+            && db_read(view.has_history(hash)).map_err(|it| failure = Err(it)) == Ok(true)
+    })?;
+    failure?;
+    if used.is_empty() {
+        return Ok(Some(tried));
+    }
+    let used: BTreeSet<PubkeyHash> = used.into_iter().collect();
+    wallet.discover(coin_type, |hash| used.contains(hash))?;
+    Ok(None)
+}
+
+fn discover_imported(
+    wallet: &mut Wallet,
+    coin_type: u32,
+    is_used: impl Fn(&PubkeyHash) -> Result<bool, Error>,
+) -> Result<(), Error> {
+    let mut failure = Ok(());
+    wallet.discover_imported(coin_type, |hash| {
+        is_used(hash).map_err(|it| failure = Err(it)) == Ok(true)
+    })?;
+    failure
+}
