@@ -41,6 +41,16 @@ bench-long-chain: bench-long-life #- The same, then measure a node that has mine
 	python3 -B benches/long_chain/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(BLOCKS)
 	QUARRY_BENCH="payments sync" $(CARGO) bench --profile release --locked --bench import
 
+bench-costs: #- Measure the CPU time of a miner's wallet and of a start; ARGS="--part starts" selects parts, QUARRY_BEFORE adds an older binary
+	@deploy/setup
+	$(CARGO) build --release --locked
+	python3 -B benches/long_chain/costs.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
+
+bench-growth: #- List the commands, RPC methods and routes whose cost grows faster than their answers
+	@deploy/setup
+	$(CARGO) build --release --locked
+	python3 -B benches/long_chain/growth.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
+
 bench-miner: #- Measure the hash rate of each supported SHA-256d kernel; ARGS="--rounds 21" passes arguments
 	@deploy/setup
 	$(CARGO) run --release --locked -- bench-miner $(ARGS)

@@ -11,6 +11,7 @@ from blocks import COIN, Miner, write
 from nodes import Node, running
 
 HALVING_INTERVAL = 210_000
+OTHER_ADDRESS = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn"
 OTHER_SCRIPT = bytes.fromhex("76a914" + "22" * 20 + "88ac")
 
 
@@ -28,7 +29,11 @@ class Quarry:
         (path / "network.toml").write_text(spec)
 
     def run(self, *words: str) -> str:
-        return subprocess.check_output([*self.command, "--log-level=error", *words], text=True)
+        command = [*self.command, "--log-level=error", *words]
+        done = subprocess.run(command, text=True, capture_output=True, check=False)
+        if done.returncode:
+            raise SystemExit(f"{' '.join(words)}: {done.stdout}{done.stderr}")
+        return done.stdout
 
     @contextmanager
     def up(self, *more: str) -> Iterator[Node]:
@@ -76,6 +81,13 @@ def timed(what: str) -> Iterator[None]:
     start = time.monotonic()
     yield
     report(what, f"{time.monotonic() - start:.2f} s")
+
+
+def pay(node: Node, count: int) -> None:
+    """Makes payments, and confirms them in blocks of twenty."""
+    for _ in range(count // 20):
+        node.batch("sendtoaddress", [[OTHER_ADDRESS, "0.01"]] * 20)
+        node.call("generatetoaddress", 1, OTHER_ADDRESS)
 
 
 def check_balance(node: Node, expected: int) -> None:

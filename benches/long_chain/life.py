@@ -6,7 +6,6 @@ Every height, balance and list of tips is checked. QUARRY_BEFORE adds an older b
 import argparse
 import itertools
 import os
-import resource
 import statistics
 import tempfile
 import time
@@ -14,6 +13,7 @@ from pathlib import Path
 
 from blocks import GENESIS, Miner
 from datadir import HALVING_INTERVAL, Quarry, check_balance, report, timed
+from nodes import cpu_of_children
 
 YEAR = 3_150_000
 MONTH = 300_000
@@ -54,10 +54,10 @@ def sync_time(source: Quarry, new: Quarry, length: int) -> float:
     """Returns the CPU time of a new node's start, sync and stop."""
     with source.up() as peer:
         peer.wait(lambda: bool(source.address()))
-        before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+        before = cpu_of_children()
         with new.up("--peer", source.address()) as node:
             node.wait(lambda: node.call("getblockcount") == length, pause=0.1)
-        return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
+        return cpu_of_children() - before
 
 
 def fresh(binary: str, path: Path, length: int) -> None:
@@ -77,11 +77,11 @@ def fresh(binary: str, path: Path, length: int) -> None:
 
 def restart(quarry: Quarry, balance: int) -> tuple[float, float]:
     """Returns the CPU time of a start, a call to the wallet and a stop, and the peak memory."""
-    before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+    before = cpu_of_children()
     with quarry.up() as node:
         check_balance(node, balance)
         peak = node.statistic("status", "VmHWM") / 1024
-    return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before, peak
+    return cpu_of_children() - before, peak
 
 
 def restarts(binary: str, path: Path, length: int, lost_length: int) -> None:

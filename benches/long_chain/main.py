@@ -16,12 +16,19 @@ from decimal import Decimal
 from pathlib import Path
 
 from blocks import COIN, GENESIS, Miner, write
-from datadir import HALVING_INTERVAL, OTHER_SCRIPT, Quarry, check_balance, report, timed
+from datadir import (
+    HALVING_INTERVAL,
+    OTHER_ADDRESS,
+    OTHER_SCRIPT,
+    Quarry,
+    check_balance,
+    report,
+    timed,
+)
 from nodes import Node, running
 
 REORG_DEPTH = 30_000
 RUNS = 5
-OTHER_ADDRESS = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn"
 
 
 def time_commands(quarry: Quarry, condition: str) -> None:

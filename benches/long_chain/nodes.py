@@ -2,6 +2,7 @@
 
 import base64
 import json
+import resource
 import socket
 import subprocess
 import time
@@ -14,6 +15,16 @@ from pathlib import Path
 from typing import IO, Any
 
 TIME_LIMIT = 3600
+
+
+def cpu_of(pid: int) -> float:
+    """The CPU time of a running process, from the clock that `clock_getcpuclockid` would name."""
+    return time.clock_gettime(~pid << 3 | 2)
+
+
+def cpu_of_children() -> float:
+    """The CPU time of the child processes that have ended."""
+    return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
 
 
 @dataclass
@@ -63,6 +74,9 @@ class Node:
     def statistic(self, file: str, name: str) -> int:
         text = Path(f"/proc/{self.process.pid}/{file}").read_text()
         return int(text.split(f"\n{name}:")[1].split()[0])
+
+    def cpu(self) -> float:
+        return cpu_of(self.process.pid)
 
     def peak(self) -> str:
         """The most resident memory that the process has had."""
