@@ -17,7 +17,7 @@ Extensions are marked \"Quarry:\".
 
 The same information is available from `quarry rpc help METHOD`, and as an OpenRPC document from `rpc.discover` or
 `http://127.0.0.1:7668/openrpc.json`. This page is generated from `src/node/rpc/methods`; regenerate it with
-`QUARRY_WRITE_RPC=1 make suite SUITE=documents`.
+`make docs`.
 
 ## Making requests
 
@@ -52,7 +52,7 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
 | `invalidateblock` | Fails with -8 for the genesis block, which Core ignores |
 | Wallets | Names may contain `/`, but are not paths. A wallet with private keys always has a recovery phrase, so `blank` returns a warning. A watch-only wallet reports `blank` only until it is unloaded. No `avoid_reuse` |
 | Wallet fees | Zero, or the mempool's minimum, unless `fee_rate` or `conf_target` is given. `conf_target` needs no `estimate_mode` |
-| Wallet transactions | Inputs and outputs are not shuffled, and change is last. The lock time is the tip's height, or 0 where the difficulty retargets. Except on regtest, the coins that a reorg is least likely to erase are spent first. Every input counts as 148 bytes. The unconfirmed change of a fee bump is spent if the safe coins do not suffice |
+| Wallet transactions | Inputs and outputs are not shuffled, and change is last. The lock time is the tip's height, or 0 if the difficulty retargets or the tip is more than 8 hours old. Except on regtest, the coins that a reorg is least likely to erase are spent first. Every input counts as 148 bytes. The unconfirmed change of a fee bump is spent if the safe coins do not suffice |
 | Sending | A transaction that the mempool rejects fails with -4 and is not stored, unless only its lock time is in the future. `sendmany` applies `minconf` |
 | Rebroadcast | Only transactions that spend the wallet's coins: every minute, after a reorg, and as soon as their absolute or relative lock time passes |
 | `abandontransaction` | Also abandons the transactions that the given one replaced |
