@@ -1,4 +1,10 @@
-"""The invariants of payments. Each check gets a chain on which all nodes agree."""
+"""The invariants of payments. Each check gets a chain on which all nodes agree.
+
+1. Every reported payment has arrived exactly once, or `wallet history` says why it has not. No
+   other payment has arrived.
+2. A payment is lost only by a conflict, or if the wallet had no safer coins.
+3. `get-balance` is right with and without a node, and the recovery phrase restores that balance.
+"""
 
 import math
 from collections.abc import Iterator
