@@ -7,8 +7,8 @@ use itertools::Itertools;
 use quarry_core::util::format;
 use quarry_core::util::input::clean;
 
-use crate::model::limits::MAX_SIMULATED_LINKS;
-use crate::model::spreadsheet::{is_error, shown};
+use crate::model::limits::{MAX_SIMULATED_LINKS, MAX_SIMULATED_NODES};
+use crate::model::spreadsheet::{is_error, is_missing, shown};
 use crate::model::table::{LineError, Table, columns_named};
 
 /// The headings of a link's two nodes. Beside `from` and `to`, a `source` is that of the data.
@@ -19,6 +19,8 @@ pub(super) const ENDS: [[&[&str]; 2]; 3] = [
 ];
 /// Maximum number of columns, including NetworkX's attributes.
 const MAX_COLUMNS: usize = 64;
+/// The headings of columns that cannot have nodes start with one of these.
+const QUANTITIES: [&str; 4] = ["latency", "jitter", "bandwidth", "weight"];
 const LAYOUT: &str = "expected one link per line, such as `alice bob`, or a CSV header with the \
     columns source and target";
 
@@ -72,6 +74,18 @@ fn data_lines(text: &str) -> impl Iterator<Item = (u64, &str)> + Clone {
         .take(MAX_SIMULATED_LINKS + 2)
 }
 
+/// The different labels in a column.
+fn labels<'a>(rows: &[Vec<&'a str>], column: usize) -> HashSet<&'a str> {
+    let cells = rows.iter().filter_map(|row| row.get(column).copied());
+    cells.filter(|cell| !is_missing(cell)).collect()
+}
+
+/// The fraction of two columns' labels that are in both. It tends to be high for the ends of links.
+fn overlap<'a>(a: &HashSet<&'a str>, b: &HashSet<&'a str>) -> f64 {
+    let shared = a.intersection(b).count();
+    shared as f64 / (a.len() + b.len() - shared).max(1) as f64
+}
+
 /// Finds the columns of the nodes, and says whether their headings leave no doubt.
 fn find_ends<'a>(
     headings: &[String],
@@ -108,6 +122,14 @@ fn find_ends<'a>(
         !sources.is_disjoint(&targets)
     };
     match pairs[..] {
+        // Such as `peer,neighbor,fee1,fee2`.
+        [[a, _]]
+            if a > first[1]
+                && !headings[a].to_lowercase().contains("node")
+                && shares_labels(&first) =>
+        {
+            None
+        }
         [only] => Some((only, true)),
         _ if filled.len() == 2 => Some((first, false)),
         _ => Some((pairs.into_iter().chain([first]).find(shares_labels)?, false)),
@@ -150,6 +172,7 @@ impl EdgeList {
             headings: Vec::new(),
             ends: [0, 1],
         };
+        let mut is_certain = false;
         if is_header {
             // R writes no heading above the names of the rows.
             let is_named = |(_, text): (u64, &str)| {
@@ -158,7 +181,6 @@ impl EdgeList {
             let shift = usize::from(lines.clone().nth(1).is_some_and(is_named));
             list.headings.resize(shift, String::new());
             list.headings.extend(first.iter().map(ToString::to_string));
-            let is_certain;
             (list.ends, is_certain) = find_ends(&list.headings, &later).ok_or_else(|| {
                 let remedy = "name one of them source, and one target";
                 (
@@ -173,6 +195,10 @@ impl EdgeList {
                      read as their headings"
                 ));
             }
+        }
+        if !is_certain && let Some(reading) = list.other_reading(text, delimiter) {
+            let remedy = "give the file a header that names the nodes' columns source and target";
+            return Err((first_line, format!("{reading}; {remedy}")));
         }
         // pandas numbers the rows and the columns that have no names.
         if !is_header && delimiter == ',' && later.clone().nth(1).is_some() {
@@ -217,6 +243,66 @@ impl EdgeList {
             list.push(line, row, attributes.unwrap_or_default())?;
         }
         Ok(list)
+    }
+
+    /// Describes a delimiter, a header or columns that fit the content as well as the guessed ones.
+    fn other_reading(&self, text: &str, delimiter: char) -> Option<String> {
+        let split = |delimiter: char| {
+            let lines = data_lines(text).take(MAX_SIMULATED_NODES);
+            lines.map(|(_, line)| cells(line, delimiter)).collect_vec()
+        };
+        let all = split(delimiter);
+        let (header, rows) = all.split_at(usize::from(!self.headings.is_empty()));
+        if self.ends == [0, 1] {
+            let fit = |rows: &[Vec<&str>]| overlap(&labels(rows, 0), &labels(rows, 1));
+            let (_, first) = data_lines(text).next()?;
+            for other in "\t;,| ".chars() {
+                if other != delimiter
+                    && cells(first, other).len() > 1
+                    && fit(&split(other)) > fit(&all)
+                {
+                    return Some(format!("the delimiter can be {delimiter:?} or {other:?}"));
+                }
+            }
+            for heading in header.iter().flatten().take(2) {
+                let mut nodes = rows.iter().flat_map(|row| row.iter().take(2));
+                if nodes.any(|node| node.eq_ignore_ascii_case(heading)) {
+                    return Some(format!("{} can be a heading or a node", shown(heading)));
+                }
+            }
+        }
+        let width = self.headings.len().max(all[0].len());
+        let columns = (0..width).map(|column| labels(rows, column)).collect_vec();
+        let fit = |[a, b]: [usize; 2]| overlap(&columns[a], &columns[b]);
+        let can_have_nodes = |column: usize| {
+            self.headings.get(column).is_none_or(|heading| {
+                let heading = heading.to_lowercase();
+                !heading.is_empty() && !QUANTITIES.into_iter().any(|name| heading.starts_with(name))
+            })
+        };
+        // A column without repeats can number the rows. That alone proves nothing: a tree has one too.
+        let ids = self
+            .ends
+            .into_iter()
+            .find(|end| columns[*end].len() == rows.len())?;
+        let least = fit(self.ends).max(f64::MIN_POSITIVE);
+        let others = (0..width)
+            .filter(|column| {
+                *column != ids && columns[*column].len() > 1 && can_have_nodes(*column)
+            })
+            .collect_vec();
+        let [a, b] = others
+            .into_iter()
+            .array_combinations()
+            .find(|&[a, b]: &[usize; 2]| {
+                fit([a, b]) >= least && rows.iter().any(|row| row.get(a) != row.get(b))
+            })?;
+        Some(format!(
+            "column {} can have row numbers, and columns {} and {} the nodes",
+            ids + 1,
+            a + 1,
+            b + 1
+        ))
     }
 
     /// Adds a row. Each of its `attributes`, such as `{'latency_ms': 12}`, is a further column.

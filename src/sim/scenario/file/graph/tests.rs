@@ -277,7 +277,7 @@ fn input_that_can_be_read_in_two_ways_causes_a_warning() {
         ("", "1 2\n2 1", "", ""),
         ("", "from,to,latency_ms\na,b,NA", "", "without any value"),
         ("", "0,1\n1,2\n2,3", "", "starts with 0,1"),
-        ("", "0,1,2\n1,2,3\n2,3,1", "", "row numbers"),
+        ("", "0,1,7\n1,2,8\n2,3,9", "", "row numbers"),
         ("", "7 1\n007 2", "", "read as one node"),
         (
             "network.bandwidth = '1mbit'",
@@ -337,4 +337,50 @@ fn links_from_a_flag_give_a_built_in_scenario_their_nodes() {
     assert_eq!(load(&flags[..1]).unwrap().config.nodes[5].name, "n13");
     assert_eq!(load(&flags[..1]).unwrap().parameters["nodes"], 6);
     assert!(load(&flags).unwrap_err().to_string().contains("nodes = 6"));
+}
+
+#[test]
+fn file_that_can_be_another_graph_needs_a_header() {
+    for (file, expected) in [
+        (
+            "id,channel,a,b\n0,0,7,8\n1,0,8,7\n2,1,8,9\n3,1,9,8",
+            "columns 3 and 4",
+        ),
+        ("0,1,2\n1,2,3\n2,3,1", "row numbers, and columns 2 and 3"),
+        ("peer,neighbor,fee1,fee2\na,b,1,2\nb,c,2,3", "does not say"),
+        ("a b 0,5\nb c 1,5", "the delimiter can be ',' or ' '"),
+        ("Al Bo\nbo cy", "a heading or a node"),
+    ] {
+        let error = load("", file, "").unwrap_err();
+        assert!(
+            error.contains(expected) && error.contains("header"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn file_with_one_likely_reading_loads() {
+    for (file, nodes) in [
+        (
+            "id,channel,source,target\n0,0,7,8\n1,0,8,7\n2,1,8,9\n3,1,9,8",
+            3,
+        ),
+        (
+            "id,channel,node1,node2\n0,0,7,8\n1,0,8,7\n2,1,8,9\n3,1,9,8",
+            3,
+        ),
+        ("0 1 2\n1 2 1\n2 3 1\n3 0 2", 4),
+        ("1 2 1\n1 3 1\n2 4 1", 4),
+        ("1 2 7 7\n1 3 8 8", 3),
+        ("child,parent,latency_ms,jitter_ms\nb,a,1,2\nc,b,2,1", 3),
+        ("source target weight\na b 0,5\nb c 1,5", 3),
+        ("New York,San Jose\nSan Jose,Los Angeles", 3),
+    ] {
+        assert_eq!(
+            load("", file, "").unwrap().config.nodes.len(),
+            nodes,
+            "{file}"
+        );
+    }
 }
