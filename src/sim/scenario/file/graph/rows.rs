@@ -63,6 +63,10 @@ impl Label {
             };
             return Err(format!("expected a node, not {}{hint}", shown(cell)));
         }
+        // `clean` can take the outer backticks of a fence for quotation marks.
+        if cell.ends_with("```") || cell.chars().all(|c| c == '`') || cell == "~~~" {
+            return Err("expected a node, not a Markdown fence; remove the fence".to_owned());
+        }
         let number = whole(cell);
         // NetworkX labels the nodes of a grid with tuples, such as `(0, 1)`.
         let name = match (number, unguarded(cell)) {

@@ -384,3 +384,17 @@ fn file_with_one_likely_reading_loads() {
         );
     }
 }
+
+#[test]
+fn markdown_fence_is_not_a_node() {
+    for (file, nodes) in [
+        ("", "```csv\nname\na\nb\n```\n"),
+        ("", "name\na\nb\n~~~\n"),
+        ("source,target\na,b\nb,c```", ""),
+        ("a b\nb c```", ""),
+    ] {
+        let error = load("", file, nodes).unwrap_err();
+        assert!(error.contains("Markdown fence"), "{error}");
+    }
+    assert_eq!(links("", "a Hawai`i", ""), "a~Hawai`i");
+}
