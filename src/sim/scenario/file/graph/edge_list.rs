@@ -8,7 +8,7 @@ use quarry_core::util::format;
 use quarry_core::util::input::clean;
 
 use crate::model::limits::{MAX_SIMULATED_LINKS, MAX_SIMULATED_NODES};
-use crate::model::spreadsheet::{is_error, is_missing, shown};
+use crate::model::spreadsheet::{MAX_ROW_BYTES, is_error, is_missing, shown};
 use crate::model::table::{LineError, Table, columns_named};
 
 /// The headings of a link's two nodes. Beside `from` and `to`, a `source` is that of the data.
@@ -146,6 +146,16 @@ pub(super) struct EdgeList {
 
 impl EdgeList {
     pub(super) fn parse(text: &str, warnings: &mut Vec<String>) -> Result<Self, LineError> {
+        if let Some(index) = text
+            .lines()
+            .position(|line| line.len() as u64 > MAX_ROW_BYTES)
+        {
+            let limit = format::bytes(MAX_ROW_BYTES);
+            return Err((
+                index as u64 + 1,
+                format!("the row has more than {limit}; {LAYOUT}"),
+            ));
+        }
         let lines = data_lines(text);
         let (first_line, first) = lines
             .clone()

@@ -398,3 +398,13 @@ fn markdown_fence_is_not_a_node() {
     }
     assert_eq!(links("", "a Hawai`i", ""), "a~Hawai`i");
 }
+
+#[test]
+fn oversized_row_is_rejected_with_or_without_a_header() {
+    for first in ["source,target,note", "b,a,x"] {
+        let file = |bytes: usize| format!("{first}\na,b,{}\n", "x".repeat(bytes));
+        assert_eq!(links("", &file(100_000), ""), "a~b");
+        let error = load("", &file(9_000_000), "").unwrap_err();
+        assert!(error.contains("line 2: the row has more than"), "{error}");
+    }
+}
