@@ -110,6 +110,11 @@ fn of_links(scenario: &Scenario, seen: &Observations) -> Vec<Limit> {
              shorter delays.",
         ),
         (
+            is_simulated && model.relay == Relay::Compact && model.miss_rate == 0.0,
+            "Compact relay assumes complete mempools. Missing transactions, which miss_rate \
+             models, raise delays and stale rates.",
+        ),
+        (
             is_simulated && (transactions > 1 || model.block_size.is_some()),
             "Validation takes the same time for every block, and background payments use no \
              bandwidth.",

@@ -68,6 +68,19 @@ fn limit_is_stated_only_where_it_applies() {
 }
 
 #[test]
+fn compact_relay_without_misses_states_that_mempools_are_complete() {
+    for (relay, applies) in [
+        ("'compact'", true),
+        ("'compact', miss_rate = 0.5", false),
+        ("'announce'", false),
+    ] {
+        let text = format!("model = {{ block_size = '1MB', relay = {relay} }}");
+        let limits = summary(&text)["limits"].to_string();
+        assert_eq!(limits.contains("complete mempools"), applies, "{relay}");
+    }
+}
+
+#[test]
 fn optimal_has_a_warning_and_a_caveat_where_it_is_not_optimal() {
     for (more, is_optimal) in [
         ("", true),
