@@ -151,8 +151,9 @@ impl Analysis {
                  than the model assumes."
             }
             (true, false) => {
-                " The machine was not overloaded, so the run depends on something that the model \
-                 leaves out, or the delays in [model] do not fit this machine."
+                " The lab detected no overload, but other programs may have delayed the nodes. If \
+                 the value stays low on an idle machine, the run depends on something that the \
+                 model leaves out, or the delays in [model] do not fit this machine."
             }
         };
         Some(format!(

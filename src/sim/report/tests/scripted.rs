@@ -26,6 +26,7 @@ use crate::report::warnings::warnings;
 use crate::scenario::Scenario;
 use crate::scenario::cycles::cycles;
 use crate::scenario::observations::Observations;
+use crate::statistics::Sample;
 
 fn hash(block: usize) -> BlockHash {
     format!("{:064x}", block + 1).parse().unwrap()
@@ -558,4 +559,15 @@ fn every_class_of_a_report_has_a_style() {
     for class in classes {
         assert!(style.contains(&format!(".{class}")), "{class}");
     }
+}
+
+#[test]
+fn low_agreement_does_not_rule_out_a_busy_machine() {
+    let text = |same: usize, is_overloaded: bool| {
+        let analysis = Analysis::default().with_agreement(Some(Sample::proportion(same, 100)));
+        analysis.cross_check(is_overloaded).unwrap()
+    };
+    assert!(text(87, false).contains("other programs may have delayed"));
+    assert!(text(87, true).contains("was overloaded"));
+    assert!(text(99, false).ends_with("the same parent."));
 }
