@@ -5,7 +5,7 @@ import { goalBoard } from "../../src/pages/assets/lessons/goal-board.js";
 import { columnsOf } from "../../src/pages/assets/lessons/lanes.js";
 import { questionCard, resolutionLine } from "../../src/pages/assets/lessons/question.js";
 import { back } from "../../src/pages/assets/lessons/steps.js";
-import { progressOf, taskLine } from "../../src/pages/assets/lessons/task.js";
+import { progressOf, taskControls, taskLine } from "../../src/pages/assets/lessons/task.js";
 import { Log, test, texts } from "./support.mjs";
 
 const CAPTION = { title: "Title", text: "Text.", steps: 4, waiting: false, focus: null };
@@ -40,6 +40,31 @@ test("task counts the students who have finished", () => {
   assert.equal(progressOf(log.view(), caption).isComplete, false);
   addProgress(3, 2);
   assert.equal(progressOf(log.view(), caption).isComplete, true);
+});
+
+test("button of a task about fees waits until its payment is confirmed", () => {
+  const log = new Log("Alice", "Bob");
+  const buttons = ["0.0001", "0.001"].map((fee) => ({ text: fee, action: { action: "pay", fee } }));
+  buttons.push({ text: "Mine", action: { action: "mine" } });
+  const disabled = (show = "mempool", control = "confirm") => {
+    const task = { learner: 1, goals: 1, plan: [{ control }], buttons };
+    const [, row] = taskControls(log.view(), { step: 1, show, task });
+    const found = row.children.flat().filter((child) => child.props.disabled);
+    return texts(found, "button");
+  };
+  log.add("caption", { ...CAPTION, step: 1 });
+  for (const [txid, from, fee] of [
+    ["low", 1, "0.00010000"],
+    ["other", 2, "0.00100000"],
+  ]) {
+    log.add("payment", { txid, from, to: 2, amount: "1.0", fee, inputs: [txid], outputs: [] });
+    log.add("mempool", { txid, node: 1, state: "added" });
+  }
+  assert.deepEqual(disabled(), ["0.0001"]);
+  assert.deepEqual(disabled("balances"), []);
+  assert.deepEqual(disabled("mempool", "pay"), []);
+  log.add("mempool", { txid: "low", node: 1, state: "confirmed" });
+  assert.deepEqual(disabled(), []);
 });
 
 const QUESTION = { step: 1, text: "Which?", choices: ["A", "B", "C"] };

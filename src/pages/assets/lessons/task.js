@@ -115,6 +115,10 @@ function taskButtons(view, { task, show }) {
     !!label &&
     task.buttons.some(({ action }) => action.label === label && !action.double_spend) &&
     !made.some(({ payment }) => payment?.label === label);
+  // Where fees compete for a block, each button has one unconfirmed payment at most. Further ones
+  // would spend unconfirmed change, and a child's high fee would pull a low one into the block.
+  const competes = show === "mempool" && task.plan.some(({ control }) => control === "confirm");
+  const queued = competes && task.learner ? view.snapshot.mempool(task.learner) : [];
   const buttons = task.buttons.map(({ text, action }) => {
     /** @param {MouseEvent} event */
     const onclick = async ({ detail }) => {
@@ -124,7 +128,11 @@ function taskButtons(view, { task, show }) {
       if (txid && action.action === "pay" && show === "signature")
         await view.act({ action: "inspect", payment: txid });
     };
-    const disabled = !view.canControl || isMissing(action.double_spend);
+    const isQueued = queued.some(
+      ({ payment }) =>
+        payment?.from === task.learner && Number(payment?.fee) === Number(action.fee),
+    );
+    const disabled = !view.canControl || isMissing(action.double_spend) || isQueued;
     return h("button.button", { disabled, onclick }, tr(text));
   });
   const name = task.learner && h("bdi", null, nameOf(view, task.learner));

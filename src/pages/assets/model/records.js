@@ -26,7 +26,7 @@
  *   control: "mine" | "pay" | "confirm" | "take_back" | "leave" | "return" | null}} Goal
  * @typedef {{hint: string | null, learner: number | null, goals: number, attacks: boolean,
  *   coins: string | null, plan: Goal[], buttons: {text: string,
- *   action: {action: string, label?: string, double_spend?: string}}[]}} Task
+ *   action: {action: string, fee?: string, label?: string, double_spend?: string}}[]}} Task
  * @typedef {{text: string, choices: string[]}} Question
  * @typedef {Question & {step: number, answer: number | null}} Resolution
  * @typedef {{txid: string, from: number, to: number, amount: string}} BlockPayment
