@@ -286,3 +286,9 @@ fn every_rpc_method_has_a_result_schema() {
         );
     }
 }
+
+#[test]
+fn readme_names_the_version() {
+    let sentence = format!("This is version {},", env!("CARGO_PKG_VERSION"));
+    assert!(read("README.md").contains(&sentence), "{sentence}");
+}
