@@ -290,11 +290,12 @@ impl EdgeList {
                 !heading.is_empty() && !QUANTITIES.into_iter().any(|name| heading.starts_with(name))
             })
         };
-        // A column without repeats can number the rows. That alone proves nothing: a tree has one too.
-        let ids = self
-            .ends
-            .into_iter()
-            .find(|end| columns[*end].len() == rows.len())?;
+        // A first column without repeats can number the rows, but a tree has one too. The formats with
+        // white space and no header all start with the nodes.
+        let ids = self.ends[0];
+        if columns[ids].len() < rows.len() || header.is_empty() && delimiter == ' ' {
+            return None;
+        }
         let least = fit(self.ends).max(f64::MIN_POSITIVE);
         let others = (0..width)
             .filter(|column| {
@@ -305,7 +306,7 @@ impl EdgeList {
             .into_iter()
             .array_combinations()
             .find(|&[a, b]: &[usize; 2]| {
-                fit([a, b]) >= least && rows.iter().any(|row| row.get(a) != row.get(b))
+                fit([a, b]) >= least && rows.iter().all(|row| row.get(a) != row.get(b))
             })?;
         Some(format!(
             "column {} can have row numbers, and columns {} and {} the nodes",
