@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use quarry_core::primitives::{
     Amount, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid,
@@ -22,6 +23,9 @@ use crate::mempool::pool::{MempoolInfo, Pool};
 use crate::mempool::priority::{Priority, TooManyPriorities};
 use crate::mempool::rate::FeeRate;
 use crate::mempool::read_view::ReadView;
+
+/// How long a query with a view waits for the events of a deep reorg, which are read from disk.
+const REORG_WAIT: Duration = Duration::from_secs(10);
 
 /// The origin of a submitted transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -382,17 +386,34 @@ impl MempoolHandle {
 
     /// Runs `query` on the mempool thread, and also returns a [view](ChainReader::view) of the chain at the
     /// mempool's tip. No transaction is then on its way between the two.
+    ///
+    /// During a reorg, it waits until the mempool has the transactions of the blocks that the view has
+    /// lost. Other commands proceed meanwhile.
     pub(crate) async fn query_with_view<T: Send + 'static>(
         &self,
-        query: impl FnOnce(&Pool) -> T + Send + 'static,
+        mut query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Option<(T, ChainReader)> {
-        let (reply, response) = oneshot::channel();
-        let query = move |pool: &Pool, view| drop(reply.send((query(pool), view)));
-        self.commands
-            .send(Command::QueryWithView(Box::new(query)))
-            .await
-            .ok()?;
-        response.await.ok()
+        let start = Instant::now();
+        loop {
+            let (reply, response) = oneshot::channel();
+            // The thread waits briefly for the chain's events before each attempt.
+            let attempt = move |pool: &Pool, view: ChainReader| {
+                let tip = view.header_info(&pool.tip());
+                let is_done =
+                    tip.is_some_and(|it| it.in_active_chain) && !pool.needs_revalidation();
+                let _ = reply.send(if is_done || start.elapsed() >= REORG_WAIT {
+                    Ok((query(pool), view))
+                } else {
+                    Err(query)
+                });
+            };
+            let command = Command::QueryWithView(Box::new(attempt));
+            self.commands.send(command).await.ok()?;
+            match response.await.ok()? {
+                Ok(answer) => return Some(answer),
+                Err(unused) => query = unused,
+            }
+        }
     }
 
     /// Runs `query` on the mempool thread. Returns `None` once the thread has stopped.

@@ -15,7 +15,7 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use accept::Acceptor;
 use batch::{Batch, BatchItem, Origin, ScriptVerifier, fetch_coins, parents_first};
@@ -48,8 +48,6 @@ const COMMAND_QUEUE: usize = 64;
 /// Number and length of the waits for chain events when the chain's tip is ahead of the mempool's.
 const CATCH_UP_TRIES: u32 = 100;
 const CATCH_UP_WAIT: Duration = Duration::from_millis(2);
-/// How long a query with a view waits for the events of a deep reorg, which are read from disk.
-const REORG_WAIT: Duration = Duration::from_secs(10);
 
 /// [`Pool::revalidate`] or [`Pool::readmit`].
 type Step = fn(&mut Pool, &ChainView<'_>, u64, &mut dyn FnMut(&Candidate) -> Result<(), RuleError>);
@@ -367,7 +365,7 @@ impl Task {
                 query(&self.pool);
             }
             Command::QueryWithView(query) => {
-                let view = self.finish_reorg().await?;
+                let view = self.catch_up().await?;
                 self.publish();
                 query(&self.pool, view);
             }
@@ -414,21 +412,6 @@ impl Task {
         // progress. Anything validated now is corrected by later events, which cover every block
         // that was ever on the active chain.
         Ok(self.reader.view())
-    }
-
-    /// Like [`Self::catch_up`], but also waits until the mempool has the transactions of the blocks
-    /// that the view has lost.
-    async fn finish_reorg(&mut self) -> Result<ChainReader, MempoolError> {
-        let start = Instant::now();
-        loop {
-            let view = self.catch_up().await?;
-            let tip = view.header_info(&self.pool.tip());
-            let is_done =
-                tip.is_some_and(|it| it.in_active_chain) && !self.pool.needs_revalidation();
-            if is_done || start.elapsed() >= REORG_WAIT {
-                return Ok(view);
-            }
-        }
     }
 
     fn drain(&mut self) -> Result<(), MempoolError> {

@@ -1,9 +1,12 @@
 //! Blocks, reorgs and restarts, tested through the mempool thread on a real chain.
 
 use std::path::Path;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
+use futures::executor::block_on;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, COIN, OutPoint, Transaction};
 
@@ -583,4 +586,38 @@ fn missed_events_trigger_full_revalidation() {
     }
     release.send(()).unwrap();
     node.assert_mempool(&[&unaffected]);
+}
+
+/// A node whose mempool has seen a block being disconnected, and no end of that reorg.
+fn node_in_reorg() -> Node {
+    let node = Node::new();
+    let block = Arc::new(node.chain.extend(1).remove(0));
+    let event = ChainEvent::Disconnected {
+        hash: block.hash(),
+        height: 1,
+        block,
+    };
+    node.chain.handle().events().publish(Event::Chain(event));
+    node
+}
+
+#[test]
+fn query_that_awaits_a_reorg_lets_other_commands_pass() {
+    let node = node_in_reorg();
+    let mut query = pin!(node.mempool().query_with_view(|_| ()));
+    assert!(query.as_mut().now_or_never().is_none());
+    assert!(node.mempool().ids_blocking().is_empty());
+    assert!(query.as_mut().now_or_never().is_none());
+    node.chain.extend(1);
+    assert_eq!(block_on(query).unwrap().1.tip().height, 2);
+}
+
+#[test]
+#[ignore = "`make test-long` runs it"]
+fn query_stops_waiting_for_a_reorg_that_does_not_end_long_variant() {
+    let node = node_in_reorg();
+    let query = node
+        .mempool()
+        .query_with_view(|pool| pool.needs_revalidation());
+    assert!(block_on(query).unwrap().0);
 }
