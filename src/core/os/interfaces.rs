@@ -35,13 +35,13 @@ pub fn is_on_link(ip: IpAddr) -> bool {
     if matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local()) {
         return true;
     }
-    is_in_subnet(ip, |_| true)
+    interface_for(ip, subnets()).is_some()
 }
 
 /// Whether `ip` is in a Docker network that this machine hosts, other than the default one. Compose
 /// creates such a network for each project.
 pub fn is_in_docker_network(ip: IpAddr) -> bool {
-    !ip.is_loopback() && is_in_subnet(ip, is_docker_bridge)
+    !ip.is_loopback() && interface_for(ip, subnets()).is_some_and(|name| is_docker_bridge(&name))
 }
 
 /// Docker names the bridge after the network's ID. A router's `br-lan` is a real LAN.
@@ -50,16 +50,28 @@ fn is_docker_bridge(name: &str) -> bool {
     id.is_some_and(|id| id.len() == 12 && id.bytes().all(|it| it.is_ascii_hexdigit()))
 }
 
-fn is_in_subnet(ip: IpAddr, is_selected: fn(&str) -> bool) -> bool {
+/// The name, address and netmask of each interface.
+fn subnets() -> impl Iterator<Item = (String, IpAddr, IpAddr)> {
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-    interfaces
-        .iter()
-        .filter(|interface| is_selected(&interface.name))
-        .any(|interface| match (&interface.addr, ip) {
-            (IfAddr::V4(own), IpAddr::V4(ip)) => own.ip & own.netmask == ip & own.netmask,
-            (IfAddr::V6(own), IpAddr::V6(ip)) => own.ip & own.netmask == ip & own.netmask,
-            _ => false,
-        })
+    interfaces.into_iter().map(|it| match it.addr {
+        IfAddr::V4(own) => (it.name, own.ip.into(), own.netmask.into()),
+        IfAddr::V6(own) => (it.name, own.ip.into(), own.netmask.into()),
+    })
+}
+
+/// The interface whose subnet contains `ip`. As in routing, the longest prefix decides.
+fn interface_for(
+    ip: IpAddr,
+    subnets: impl Iterator<Item = (String, IpAddr, IpAddr)>,
+) -> Option<String> {
+    let matching = subnets.filter(|&(_, own, mask)| match (ip, own, mask) {
+        (IpAddr::V4(ip), IpAddr::V4(own), IpAddr::V4(mask)) => own & mask == ip & mask,
+        (IpAddr::V6(ip), IpAddr::V6(own), IpAddr::V6(mask)) => own & mask == ip & mask,
+        _ => false,
+    });
+    matching
+        .max_by_key(|&(.., mask)| mask)
+        .map(|(name, ..)| name)
 }
 
 /// Returns this machine's addresses, best first: those on the default routes, then those of any
@@ -84,6 +96,28 @@ pub fn is_ipv6_preferred() -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lan_within_the_subnet_of_a_bridge_is_still_the_lan() {
+        let find = |ip: [u8; 4]| {
+            let subnets = [
+                (
+                    "eth0".to_owned(),
+                    [172, 18, 5, 2].into(),
+                    [255, 255, 255, 0].into(),
+                ),
+                (
+                    "bridge".to_owned(),
+                    [172, 18, 0, 1].into(),
+                    [255, 255, 0, 0].into(),
+                ),
+            ];
+            interface_for(ip.into(), subnets.into_iter())
+        };
+        assert_eq!(find([172, 18, 5, 9]).unwrap(), "eth0");
+        assert_eq!(find([172, 18, 0, 9]).unwrap(), "bridge");
+        assert_eq!(find([172, 19, 0, 9]), None);
+    }
 
     #[test]
     fn only_the_bridges_of_created_networks_count_as_dockers() {
