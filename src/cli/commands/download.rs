@@ -84,9 +84,7 @@ pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult {
         } else {
             if sync.undelivered {
                 let risk = "if it arrives and lacks these coins, this transaction is lost";
-                context
-                    .out
-                    .note(format_args!("warning: {UNDELIVERED}; {risk}"));
+                context.out.warn(&format!("{UNDELIVERED}; {risk}"));
             }
             return Ok(());
         };
