@@ -434,10 +434,13 @@ impl WalletService {
     /// Unloads a wallet and drops its keys from memory.
     ///
     /// # Errors
-    /// The wallet is not loaded.
+    /// The wallet is neither loaded nor open without being listed.
     pub(crate) fn unload(&self, name: &str) -> Result<(), Error> {
         let _opening = lock(&self.inner.opening);
-        let wallet = self.loaded().remove(name).ok_or(Error::NotLoaded)?;
+        let loaded = self.loaded().remove(name);
+        let unlisted = lock(&self.inner.unlisted).get(name).cloned();
+        let wallet = loaded.or_else(|| unlisted.filter(|it| it.with_keys(|_| ()).is_ok()));
+        let wallet = wallet.ok_or(Error::NotLoaded)?;
         wallet.unload();
         lock(&self.inner.unlisted).insert(name.to_owned(), wallet);
         Ok(())

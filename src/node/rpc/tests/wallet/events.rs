@@ -64,3 +64,14 @@ fn loss_of_an_unloaded_wallet_is_reported_once_and_so_is_its_return() {
     let returned = "A payment from you of 7 coins is no longer lost: it is confirmed in block 2";
     assert_eq!(events(&node, &wallets), [returned]);
 }
+
+#[test]
+fn wallet_that_a_command_has_only_read_can_be_unloaded() {
+    let node = Node::new();
+    node.open_shop();
+    let wallets = &node.context.wallet;
+    wallets.unload("shop").unwrap();
+    let read = wallets.with_any(Some("shop"), Clone::clone).unwrap();
+    wallets.unload("shop").unwrap();
+    assert!(read.with_keys(|_| ()).is_err() && wallets.unload("shop").is_err());
+}
