@@ -86,7 +86,8 @@ pub(super) fn with_remembered(
     if let (None, Some(key)) = (&settings.network_key_file, joined.network_key_file) {
         let file = network.path().join(JOINED_FILE);
         check_network_key(&key).or_fail_to(format!(
-            "use the key named in {} (if it has moved, pass --network-key-file)",
+            "use the key named in {} (if it has moved, pass --network-key-file; to make the \
+             network public, delete that line)",
             file.display()
         ))?;
         tracing::info!(file = %file.display(), "the network is private until its key is removed from this file");
