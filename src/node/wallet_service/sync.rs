@@ -430,8 +430,12 @@ impl WalletService {
     ) -> Result<(), JoinError> {
         let mut last_rebroadcast = Instant::now();
         let height = || context.reader().tip().height;
+        let (mut height_before, mut measured_at) = (height(), Instant::now());
         loop {
-            let height_before = height();
+            // A pass is much shorter than the interval by which a download counts as fast.
+            if measured_at.elapsed() >= FAST_DOWNLOAD_INTERVAL {
+                (height_before, measured_at) = (height(), Instant::now());
+            }
             // Subscribe before syncing, so that an event during the pass triggers the next one.
             let mut events = context.chain.subscribe();
             let should_rebroadcast = last_rebroadcast.elapsed() >= REBROADCAST_INTERVAL;
