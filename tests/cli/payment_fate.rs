@@ -418,11 +418,11 @@ fn node_with_a_peer_pays_although_nobody_delivers_a_better_chain() {
     let (datadir, node, _) = node_that_is_behind();
     let other = easy_network();
     let _peer = join(&other, (&datadir, &node));
-    for flag in ["", "--json "] {
-        let sent = run(&datadir, &format!("{flag}{}", pay("1")));
-        assert!(sent.stderr.contains("no peer delivers"), "{sent:?}");
-        sent.ok();
-    }
+    let sent = run(&datadir, &pay("1"));
+    assert!(sent.stderr.contains("no peer delivers"), "{sent:?}");
+    sent.ok();
+    let receipt = run(&datadir, &format!("--json {}", pay("2")));
+    assert!(receipt.ok().contains("no peer delivers"));
     assert!(
         run(&datadir, "get-balance")
             .stderr

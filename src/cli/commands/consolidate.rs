@@ -34,7 +34,7 @@ pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
     keys.check_private_keys().or_fail()?;
     let mut wallet = WalletClient::connect(context)?;
     wallet.load()?;
-    download::wait(context, &wallet)?;
+    let mut warnings = download::wait(context, &wallet)?;
     // A long first load can still be interrupted.
     wallet.balance(address)?;
     let subsidy = context.spec.subsidy;
@@ -47,8 +47,7 @@ pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
         coins(up_to),
         per_byte(args.fee_rate)
     ]);
-    let (interrupts, mut merged, mut warnings) =
-        (Interrupts::install()?, Merged::default(), Vec::new());
+    let (interrupts, mut merged) = (Interrupts::install()?, Merged::default());
     let result = merge(&mut wallet, &interrupts, &params, args, &mut merged);
     let Merged {
         inputs,

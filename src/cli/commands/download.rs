@@ -57,14 +57,14 @@ pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Op
 }
 
 /// Waits while the node is behind, because the missing blocks may spend the wallet's coins. Fails if
-/// no peer delivers them.
-pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult {
+/// no peer delivers them. Returns the warnings for the receipt.
+pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult<Vec<String>> {
     let (mut delivered_at, mut bar, mut target) = (Instant::now(), None, None);
     let mut was_syncing = false;
     loop {
         let chain = wallet.chain()?;
         let Some(sync) = chain.sync else {
-            return Ok(());
+            return Ok(Vec::new());
         };
         if sync.is_syncing() {
             (delivered_at, target, was_syncing) = (Instant::now(), None, true);
@@ -82,11 +82,9 @@ pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult {
         {
             String::new()
         } else {
-            if sync.undelivered {
-                let risk = "if it arrives and lacks these coins, this transaction is lost";
-                context.out.warn(&format!("{UNDELIVERED}; {risk}"));
-            }
-            return Ok(());
+            let risk = "if it arrives and lacks these coins, this transaction is lost";
+            let warning = sync.undelivered.then(|| format!("{UNDELIVERED}; {risk}"));
+            return Ok(warning.into_iter().collect());
         };
         if is_late {
             let resume = match wallet.has_node() {

@@ -50,7 +50,7 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     let to = context.address("--to", &args.to)?;
     wallet_access::check_exists(context)?;
     // This comes before the prompt for a passphrase, and a long first load can still be interrupted.
-    let (mut wallet, funds) = prepare(context, args, from).or_else(|error| {
+    let (mut wallet, funds, warnings) = prepare(context, args, from).or_else(|error| {
         check_file(context, from)?;
         let by = args.id.as_ref().map_or("", |_| " by this attempt");
         Err(error.map_message(|text| format!("nothing was sent{by}: {text}")))
@@ -65,6 +65,7 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     let interrupts = Interrupts::install()?;
     let paid = pay(context, &mut wallet, &interrupts, args, (from, to));
     let shown = paid.and_then(|mut receipt| {
+        receipt.warnings.extend(warnings);
         for text in &receipt.warnings {
             context.out.note(format_args!("warning: {text}"));
         }
@@ -88,12 +89,12 @@ fn check_file(context: &Context, from: Option<Address>) -> CliResult<Wallet> {
     Ok(keys)
 }
 
-/// Loads the wallet, waits for the chain, and returns what `from` can pay with.
+/// Loads the wallet, waits for the chain, and returns what `from` can pay with, and any warnings.
 fn prepare<'a>(
     context: &'a Context,
     args: &SendArgs,
     from: Option<Address>,
-) -> CliResult<(WalletClient<'a>, GetWalletBalance)> {
+) -> CliResult<(WalletClient<'a>, GetWalletBalance, Vec<String>)> {
     let wallet = WalletClient::connect(context)?;
     let needs_node = |wanted: NonZeroU32| wanted.get() > 1 || wallet.is_cut_off();
     if !wallet.has_node() && args.wait.is_some_and(needs_node) {
@@ -108,11 +109,12 @@ fn prepare<'a>(
     {
         check_file(context, from)?;
     }
-    if keyed_payment(&wallet, args)?.is_none() {
-        download::wait(context, &wallet)?;
-    }
+    let warnings = match keyed_payment(&wallet, args)? {
+        None => download::wait(context, &wallet)?,
+        Some(_) => Vec::new(),
+    };
     let funds = wallet.balance(from)?;
-    Ok((wallet, funds))
+    Ok((wallet, funds, warnings))
 }
 
 /// Returns the current version of the payment that has used `--id`.
