@@ -100,12 +100,12 @@ impl Sync {
         // While we are far behind, each new block has an unknown parent and changes the tips. It must
         // not make every peer send the whole chain.
         let is_far = height.saturating_sub(self.snapshot.best_header_height) as usize > MAX_HEADERS;
-        // One presync of a chain suffices. Only older peers count, so new ones cannot keep it back.
-        let mut older = self.peers.range(..key).map(|(_, other)| other);
-        let is_presynced = self.claims_more(peer)
-            && older.any(|it| {
-                it.is_in_presync() && it.stalls == 0 && it.is_credible(now) && is_near(it)
-            });
+        // Two presyncs of a chain suffice, in case one peer is slow. Only older peers count, so new
+        // ones cannot keep it back.
+        let older = self.peers.range(..key).filter(|(_, it)| {
+            it.is_in_presync() && it.stalls == 0 && it.is_credible(now) && is_near(it)
+        });
+        let is_presynced = self.claims_more(peer) && older.count() >= 2;
         if is_presynced || is_far && (same || is_covered) && peer.presync.is_none() {
             self.peers
                 .entry(key)

@@ -180,24 +180,40 @@ fn node_is_behind_during_the_whole_presync_of_a_long_fork() {
 }
 
 #[test]
-fn one_peer_presyncs_a_chain_and_another_takes_over_when_it_leaves() {
+fn two_peers_presync_a_chain_and_another_takes_over_when_one_leaves() {
     let (ours, theirs) = (branch(&[], 1, 5_000), branch(&[], 2, 5_100));
     for leaves in [false, true] {
         let mut sim = World::scripted(flat());
         sim.own(&ours);
         let peers = [(); 5].map(|()| sim.connect(&theirs, Behaviour::Honest));
-        sim.peer(peers[0]).delay = 1_000;
+        for peer in peers {
+            sim.peer(peer).delay = 1_000;
+        }
         sim.run(1_500);
         if leaves {
             sim.disconnect(peers[0]);
         }
         sim.run(120_000);
         assert_eq!(sim.tip().0, 5_100);
-        let sent = peers[leaves.into()..]
+        let senders = peers[leaves.into()..]
             .iter()
-            .map(|peer| sim.peer(*peer).headers_sent);
-        assert_eq!(sent.sum::<usize>(), 2 * theirs.len());
+            .filter(|peer| sim.peer(**peer).headers_sent > 0);
+        assert_eq!(senders.count(), 2);
     }
+}
+
+#[test]
+fn slow_presync_does_not_hold_back_a_faster_peer() {
+    let (ours, theirs) = (branch(&[], 1, 5_000), branch(&[], 2, 5_100));
+    let mut sim = World::scripted(flat());
+    sim.own(&ours);
+    let slow = sim.connect(&theirs, Behaviour::Honest);
+    sim.peer(slow).delay = 1_000;
+    sim.run(1_500);
+    let fast = sim.connect(&theirs, Behaviour::Honest);
+    sim.run(120_000);
+    assert_eq!(sim.tip().0, 5_100);
+    assert_eq!(sim.peer(fast).headers_sent, 2 * theirs.len());
 }
 
 #[test]
