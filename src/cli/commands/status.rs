@@ -25,6 +25,8 @@ use crate::cli::term::output::coins;
 
 /// The balance of an address can take long, as while its wallet is loaded for the first time.
 const BALANCE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Only a wallet keeps totals. For another address, the node reads every reward.
+const MAX_SCANNED_HEIGHT: u32 = 20_000;
 
 /// The chain tip and, if a node is running, its status.
 struct Status {
@@ -100,6 +102,15 @@ fn offline_status(chain: &OfflineChain) -> Status {
     }
 }
 
+/// The balance of the mining address, if that is cheap. `ask` calls a method with that address.
+fn mining_balance(height: u32, ask: impl Fn(&str) -> Option<Value>) -> Option<Amount> {
+    if height > MAX_SCANNED_HEIGHT && ask("getaddressinfo")?["ismine"] != true {
+        return None;
+    }
+    let funds: GetAddressBalance = serde_json::from_value(ask("getaddressbalance")?).ok()?;
+    Some(funds.balance.0)
+}
+
 fn online_status(client: &Client) -> CliResult<Status> {
     let chain: GetBlockchainInfo = client.get("getblockchaininfo", json!([])).or_fail()?;
     let (height, tip) = (chain.blocks, chain.bestblockhash);
@@ -118,11 +129,14 @@ fn online_status(client: &Client) -> CliResult<Status> {
         Err(error) if error.code() == Some(code::METHOD_NOT_FOUND) => None,
         other => other.or_fail()?,
     };
-    let funds: Option<GetAddressBalance> = miner.address.as_ref().and_then(|address| {
-        client
-            .get_within("getaddressbalance", json!([address]), BALANCE_TIMEOUT)
-            .ok()
-    });
+    let ask = |method: &str| {
+        let (wallet, params) = (
+            client.clone().for_wallet(""),
+            json!([miner.address.as_ref()?]),
+        );
+        wallet.call_within(method, params, BALANCE_TIMEOUT).ok()
+    };
+    let mining_balance = mining_balance(height, ask);
     let node = client.node();
     Ok(Status {
         node: Some(NodeStatus {
@@ -139,7 +153,7 @@ fn online_status(client: &Client) -> CliResult<Status> {
             sync: chain.sync,
             mining,
             mining_address: miner.address.clone(),
-            mining_balance: funds.map(|it| it.balance.0),
+            mining_balance,
             is_restricted: info
                 .as_ref()
                 .is_some_and(|it| it.configured.allowedpeers.is_some()),
@@ -191,10 +205,11 @@ fn format_text(context: &Context, status: &Status) -> String {
             rows.push(("Peers", peers(node)));
             rows.push(("Mining", mining(node)));
             if let Some(address) = &node.mining_address {
-                let balance = node
-                    .mining_balance
-                    .map_or("not available yet".to_owned(), |it| it.to_string());
-                rows.push(("Rewards to", format!("{address} (balance {balance})")));
+                let balance = node.mining_balance.map_or(
+                    "`get-balance --address` shows its balance".to_owned(),
+                    |it| format!("balance {it}"),
+                );
+                rows.push(("Rewards to", format!("{address} ({balance})")));
             }
             if let Some(time @ 1..) = node.mocktime {
                 rows.push(("Mock time", time.to_string()));
@@ -313,5 +328,21 @@ mod tests {
         assert_eq!(describe(None, 0), "off");
         assert_eq!(describe(Some("1A"), 3), "1.50 MH/s, 3 blocks found");
         assert_eq!(describe(Some("1A"), 1), "1.50 MH/s, 1 block found");
+    }
+
+    #[test]
+    fn rewards_outside_the_wallet_are_read_only_on_a_short_chain() {
+        for (height, is_mine, expected) in [
+            (9, false, true),
+            (300_000, true, true),
+            (300_000, false, false),
+        ] {
+            let is_read = std::cell::Cell::new(false);
+            mining_balance(height, |method| {
+                is_read.set(method == "getaddressbalance");
+                Some(json!({ "ismine": is_mine }))
+            });
+            assert_eq!(is_read.get(), expected, "{height}, {is_mine}");
+        }
     }
 }
