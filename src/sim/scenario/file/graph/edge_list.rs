@@ -80,6 +80,13 @@ fn labels<'a>(rows: &[Vec<&'a str>], column: usize) -> HashSet<&'a str> {
     cells.filter(|cell| !is_missing(cell)).collect()
 }
 
+/// Whether a column has only numbers, and none of them twice.
+fn can_number_rows<'a>(rows: impl Iterator<Item = Vec<&'a str>>, column: usize) -> bool {
+    let mut seen = HashSet::new();
+    let mut cells = rows.filter_map(|row| row.get(column).copied());
+    cells.all(|cell| is_number(cell) && seen.insert(cell))
+}
+
 /// The fraction of two columns' labels that are in both. It tends to be high for the ends of links.
 fn overlap<'a>(a: &HashSet<&'a str>, b: &HashSet<&'a str>) -> f64 {
     let shared = a.intersection(b).count();
@@ -126,6 +133,7 @@ fn find_ends<'a>(
         [[a, _]]
             if a > first[1]
                 && !headings[a].to_lowercase().contains("node")
+                && !can_number_rows(rows.clone(), first[0])
                 && shares_labels(&first) =>
         {
             None
@@ -290,10 +298,14 @@ impl EdgeList {
                 !heading.is_empty() && !QUANTITIES.into_iter().any(|name| heading.starts_with(name))
             })
         };
-        // A first column without repeats can number the rows, but a tree has one too. The formats with
-        // white space and no header all start with the nodes.
-        let ids = self.ends[0];
-        if columns[ids].len() < rows.len() || header.is_empty() && delimiter == ' ' {
+        // In a list of children and parents, only the root is no child. The formats with white space
+        // and no header all start with the nodes.
+        let [ids, second] = self.ends;
+        let is_tree = columns[second].difference(&columns[ids]).count() == 1;
+        if is_tree
+            || header.is_empty() && delimiter == ' '
+            || !can_number_rows(rows.iter().cloned(), ids)
+        {
             return None;
         }
         let least = fit(self.ends).max(f64::MIN_POSITIVE);

@@ -277,7 +277,7 @@ fn input_that_can_be_read_in_two_ways_causes_a_warning() {
         ("", "1 2\n2 1", "", ""),
         ("", "from,to,latency_ms\na,b,NA", "", "without any value"),
         ("", "0,1\n1,2\n2,3", "", "starts with 0,1"),
-        ("", "0,1,7\n1,2,8\n2,3,9", "", "row numbers"),
+        ("", "0,1,2\n1,2,3\n2,3,1", "", "row numbers"),
         ("", "7 1\n007 2", "", "read as one node"),
         (
             "network.bandwidth = '1mbit'",
@@ -346,7 +346,10 @@ fn file_that_can_be_another_graph_needs_a_header() {
             "id,channel,a,b\n0,0,7,8\n1,0,8,7\n2,1,8,9\n3,1,9,8",
             "columns 3 and 4",
         ),
-        ("0,1,2\n1,2,3\n2,3,1", "row numbers, and columns 2 and 3"),
+        (
+            "0,1,2\n1,2,3\n2,3,1\n3,2,1",
+            "row numbers, and columns 2 and 3",
+        ),
         ("peer,neighbor,fee1,fee2\na,b,1,2\nb,c,2,3", "does not say"),
         ("a b 0,5\nb c 1,5", "the delimiter can be ',' or ' '"),
         ("Al Bo\nbo cy", "a heading or a node"),
@@ -373,6 +376,12 @@ fn file_with_one_likely_reading_loads() {
         ("0 1 2\n1 2 1\n2 3 1\n3 0 2", 4),
         ("1 2 1\n1 3 1\n2 4 1", 4),
         ("1 2 7 7\n1 3 8 8", 3),
+        ("a,hub,10,5\nb,hub,20,10\nc,hub,30,5", 4),
+        (
+            "id,channel,peer1,peer2\n0,0,a,b\n1,0,b,a\n2,1,b,c\n3,1,c,b",
+            3,
+        ),
+        ("child,parent,cost\n2,1,5\n3,1,2\n4,2,1\n5,2,3", 5),
         ("0 1 2\n1 2 3\n2 3 1", 4),
         ("1,2,2\n1,3,2\n2,4,1", 4),
         ("child,parent,cost,hops\nb,a,1,1\nc,b,1,2\nd,b,2,2", 4),
