@@ -56,6 +56,7 @@ pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
         is_complete,
     } = merged;
     let block = (inputs > 0).then(|| wallet.deliver(&txids, || Ok(to), &interrupts, &mut warnings));
+    warnings.retain(|_| inputs > 0);
     for text in &warnings {
         context.out.note(format_args!("warning: {text}"));
     }

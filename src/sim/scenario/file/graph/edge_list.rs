@@ -80,11 +80,8 @@ fn labels<'a>(rows: &[Vec<&'a str>], column: usize) -> HashSet<&'a str> {
     cells.filter(|cell| !is_missing(cell)).collect()
 }
 
-/// Whether a column has only numbers, and none of them twice.
-fn can_number_rows<'a>(rows: impl Iterator<Item = Vec<&'a str>>, column: usize) -> bool {
-    let mut seen = HashSet::new();
-    let mut cells = rows.filter_map(|row| row.get(column).copied());
-    cells.all(|cell| is_number(cell) && seen.insert(cell))
+fn is_id(heading: &str) -> bool {
+    heading.eq_ignore_ascii_case("id")
 }
 
 /// The fraction of two columns' labels that are in both. It tends to be high for the ends of links.
@@ -133,7 +130,7 @@ fn find_ends<'a>(
         [[a, _]]
             if a > first[1]
                 && !headings[a].to_lowercase().contains("node")
-                && !can_number_rows(rows.clone(), first[0])
+                && !is_id(&headings[first[0]])
                 && shares_labels(&first) =>
         {
             None
@@ -301,11 +298,10 @@ impl EdgeList {
         // In a list of children and parents, only the root is no child. The formats with white space
         // and no header all start with the nodes.
         let [ids, second] = self.ends;
-        let is_tree = columns[second].difference(&columns[ids]).count() == 1;
-        if is_tree
-            || header.is_empty() && delimiter == ' '
-            || !can_number_rows(rows.iter().cloned(), ids)
-        {
+        let is_tree = columns[second].difference(&columns[ids]).count() == 1
+            && !(width > 3 && self.headings.get(ids).is_some_and(|it| is_id(it)));
+        let numbers = columns[ids].iter().filter(|cell| is_number(cell));
+        if numbers.count() < rows.len() || is_tree || header.is_empty() && delimiter == ' ' {
             return None;
         }
         let least = fit(self.ends).max(f64::MIN_POSITIVE);

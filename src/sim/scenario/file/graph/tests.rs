@@ -351,6 +351,11 @@ fn file_that_can_be_another_graph_needs_a_header() {
             "row numbers, and columns 2 and 3",
         ),
         ("peer,neighbor,fee1,fee2\na,b,1,2\nb,c,2,3", "does not say"),
+        ("peer,neighbor,fee1,fee2\n1,2,7,8\n2,3,8,9", "does not say"),
+        (
+            "id,channel,a,b\n1,0,7,8\n2,0,8,7\n3,1,8,9\n4,1,9,8",
+            "columns 3 and 4",
+        ),
         ("a b 0,5\nb c 1,5", "the delimiter can be ',' or ' '"),
         ("Al Bo\nbo cy", "a heading or a node"),
     ] {
