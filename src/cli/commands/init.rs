@@ -7,6 +7,7 @@ use quarry_core::keys::Address;
 use quarry_core::os::files::{create_private_dir, create_private_dir_all};
 use quarry_core::primitives::{MAX_MONEY, unix_now};
 use quarry_core::util::input;
+use quarry_node::miner::mine_genesis;
 use quarry_node::node::{DataDir, NodeSettings, OfflineChain};
 use quarry_node::rpc::Client;
 use serde_json::json;
@@ -40,7 +41,7 @@ pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     check_vacant(&datadir, &args.name)?;
 
     let spinner = progress::spinner("Mining the genesis block");
-    let spec = draft.with_mined_genesis();
+    let spec = mine_genesis(draft);
     spinner.finish_and_clear();
     // Another process may have created a network while the genesis block was being mined.
     check_vacant(&datadir, &args.name)?;

@@ -8,6 +8,7 @@
 //! | `template`, `coinbase` | a block without proof of work, with a cheaply variable extra nonce |
 //! | `template_updater` | template construction after a tip change |
 //! | `generate` | blocks on demand |
+//! | `genesis` | the genesis block of a new network |
 //! | `regtest` | automatic blocks, the faucet and reorgs on demand |
 //! | `sha256d` | nonce scanning, with kernels for several instruction sets |
 //! | `cpu` | the mining threads and their controller |
@@ -17,6 +18,7 @@ mod coinbase;
 mod compat;
 mod cpu;
 mod generate;
+mod genesis;
 mod regtest;
 mod sha256d;
 mod stratum;
@@ -40,6 +42,7 @@ pub use generate::{
     GenerateError, GenerateOptions, generate_block_blocking, generate_blocking,
     generate_with_options_blocking,
 };
+pub use genesis::mine_genesis;
 pub use regtest::AutoMining;
 pub(crate) use regtest::{Regtest, RegtestError, ReorgChanges, faucet_payout};
 pub use sha256d::{Kernel, KernelError, NonceRange, NonceScanner};

@@ -25,7 +25,7 @@ pub(super) fn scan(
     write(&[HASH_BITS], &mut outer[60..]);
     for nonce in (0..range.count).map(|done| range.first + done) {
         inner[12..16].copy_from_slice(&nonce.to_le_bytes());
-        for version in &prepared.versions {
+        for version in &prepared.versions[..prepared.wanted] {
             let mut state = version.midstate;
             compress256(&mut state, &[inner]);
             write(&state, &mut outer);

@@ -152,6 +152,7 @@ macro_rules! define_scan_batches {
             let (groups, []) = prepared.versions.as_chunks() else {
                 unreachable!("VERSIONS is a multiple of INTERLEAVE");
             };
+            let groups = &groups[..prepared.wanted.div_ceil(INTERLEAVE)];
             let starts: Vec<_> = groups.iter().map(|versions| Start::new(versions)).collect();
             for nonce in (0..range.count).map(|done| range.first + done) {
                 // The header stores the nonce little-endian, but SHA-256 words are big-endian.

@@ -66,29 +66,32 @@ impl Kernel {
     /// CPUs.
     pub fn fastest() -> Self {
         static FASTEST: OnceLock<Kernel> = OnceLock::new();
-        *FASTEST.get_or_init(|| {
-            let mut times: Vec<_> = Self::available()
-                .into_iter()
-                .map(|kernel| (kernel, Duration::MAX))
-                .collect();
-            // The portable kernels never beat a specialised one, and take the longest to time.
-            if times.len() > PORTABLE_KERNELS {
-                times.drain(..PORTABLE_KERNELS);
+        *FASTEST.get_or_init(|| Self::fastest_with(NonceScanner::unsolvable))
+    }
+
+    /// Times the scanner that `unsolvable` makes for each kernel, and returns the fastest kernel.
+    pub(super) fn fastest_with(unsolvable: impl Fn(Self) -> NonceScanner) -> Self {
+        let mut times: Vec<_> = Self::available()
+            .into_iter()
+            .map(|kernel| (kernel, Duration::MAX))
+            .collect();
+        // The portable kernels never beat a specialised one, and take the longest to time.
+        if times.len() > PORTABLE_KERNELS {
+            times.drain(..PORTABLE_KERNELS);
+        }
+        for _ in 0..TRIALS {
+            for (kernel, shortest) in &mut times {
+                let scanner = unsolvable(*kernel);
+                let begin = Instant::now();
+                std::hint::black_box(scanner.run(TRIAL));
+                // Keep the minimum, as the trial least likely to have been preempted.
+                *shortest = begin.elapsed().min(*shortest);
             }
-            for _ in 0..TRIALS {
-                for (kernel, shortest) in &mut times {
-                    let scanner = NonceScanner::unsolvable(*kernel);
-                    let begin = Instant::now();
-                    std::hint::black_box(scanner.run(TRIAL));
-                    // Keep the minimum, as the trial least likely to have been preempted.
-                    *shortest = begin.elapsed().min(*shortest);
-                }
-            }
-            let fastest = times.into_iter().min_by_key(|(_, time)| *time);
-            fastest
-                .expect("the portable kernels are always available")
-                .0
-        })
+        }
+        let fastest = times.into_iter().min_by_key(|(_, time)| *time);
+        fastest
+            .expect("the portable kernels are always available")
+            .0
     }
 
     /// Returns the kernel's name, as accepted by `--miner-kernel`.

@@ -88,6 +88,18 @@ impl NonceScanner {
         }
     }
 
+    /// Like [`NonceScanner::new`], but does not roll the header's version.
+    pub(super) fn with_fixed_version(header: &BlockHeader, target: &Target) -> Self {
+        // The kernels that interleave versions lose most of their speed, so another may be faster.
+        let kernel = Kernel::fastest_with(|kernel| Self::unsolvable(kernel).fix_version());
+        Self::with_kernel(header, target, kernel).fix_version()
+    }
+
+    fn fix_version(mut self) -> Self {
+        self.prepared.wanted = 1;
+        self
+    }
+
     /// Creates a scanner with an unreachable target, for benchmarks.
     pub(super) fn unsolvable(kernel: Kernel) -> Self {
         let header = BlockHeader {
@@ -146,7 +158,10 @@ impl NonceScanner {
         let range = NonceRange { count, ..range };
         self.kernel
             .scan(&self.prepared, range, &mut |version, nonce| {
-                if nonce.wrapping_sub(range.first) >= count {
+                let wanted = &self.prepared.versions[..self.prepared.wanted];
+                if nonce.wrapping_sub(range.first) >= count
+                    || wanted.iter().all(|it| it.number != version)
+                {
                     return ScanFlow::Continue(());
                 }
                 on_candidate(BlockHeader {

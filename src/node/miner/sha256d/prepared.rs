@@ -102,6 +102,8 @@ const BLOCK_LEN: usize = 64;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Prepared {
     pub(super) versions: [Version; VERSIONS],
+    /// The number of `versions` to hash. A kernel that interleaves them may round it up.
+    pub(super) wanted: usize,
     /// Words 0 to 2 of the header's second SHA-256 block.
     pub(super) tail: [u32; 3],
     /// The top 32 bits of the target.
@@ -129,6 +131,7 @@ impl Prepared {
         let tail = tail(&header.to_array());
         Self {
             versions: numbers.map(|number| Version::new(number, header, tail)),
+            wanted: VERSIONS,
             tail,
             top: u32::from_be_bytes([a, b, c, d]),
         }

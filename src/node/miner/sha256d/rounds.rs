@@ -202,7 +202,7 @@ macro_rules! define_scan_batches {
                 // The header stores the nonce little-endian, but SHA-256 words are big-endian.
                 let nonces = swap_bytes(add(splat(first), lane_indices()));
                 let inner = inner_sums(prepared, nonces);
-                for version in &prepared.versions {
+                for version in &prepared.versions[..prepared.wanted] {
                     let mut passed = at_most(swap_bytes(top_words(version, nonces, &inner)), top);
                     while passed != 0 {
                         on_candidate(version.number, first.wrapping_add(passed.trailing_zeros()))?;

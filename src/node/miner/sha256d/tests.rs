@@ -325,6 +325,23 @@ fn finds_genesis_block_nonces() {
 }
 
 #[test]
+fn fixed_version_finds_the_first_solution_with_that_version() {
+    let mut random = Random(7);
+    let mut target = [0xff; 32];
+    target[0] = 0;
+    let target = Target::from_be_bytes(target);
+    for _ in 0..50 {
+        let header = random.header();
+        let range = around(random.word() / 2, 0, 300);
+        let expected = scanned_headers(&header, range)
+            .find(|it| it.version == header.version && target.is_met_by(&it.hash()));
+        for scanner in scanners(&header, target).map(NonceScanner::fix_version) {
+            assert_eq!(scanner.run(range), expected, "{:?}", scanner.kernel);
+        }
+    }
+}
+
+#[test]
 fn kernel_names_parse_to_available_kernels() {
     for kernel in Kernel::available() {
         assert_eq!(kernel.name().parse(), Ok(kernel));

@@ -117,7 +117,7 @@ mod tests {
         let mut spec = ChainSpec::regtest();
         spec.name = "n".repeat(32);
         spec.genesis.message = "\u{1}".repeat(75);
-        let spec = spec.with_mined_genesis();
+        let spec = crate::miner::mine_genesis(spec);
         let text = spec.to_toml();
         assert_eq!(read(text.as_bytes()).unwrap(), Info { time: 7, spec });
         let error = read((text + &"\n".repeat(MAX_RESPONSE)).as_bytes()).unwrap_err();
