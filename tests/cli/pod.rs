@@ -1,6 +1,7 @@
 //! What a Kubernetes pod imposes on a node: `fsGroup`, Secrets, and a Service without addresses.
 
 use std::fs;
+use std::net::{TcpListener, TcpStream};
 
 use serde_json::json;
 use test_support::cli::{DataDir, FREE_PORTS, wait_until};
@@ -156,4 +157,20 @@ fn only_a_pod_is_ready_while_its_service_name_does_not_resolve() {
     assert_eq!(up(&datadir).page("ready"), "ready\n");
     datadir.set(POD, "");
     assert!(up(&datadir).page("metrics").contains("\nquarry_ready 0\n"));
+}
+
+#[test]
+fn servers_of_the_chart_listen_on_ipv6_in_an_ipv6_cluster() {
+    if TcpListener::bind("[::1]:0").is_err() {
+        return skipped("an IPv6 cluster", "this machine has no IPv6, not even ::1");
+    }
+    for (service_host, probed) in [("127.0.0.1", "127.0.0.1"), ("fd00::1", "[::1]")] {
+        let mut datadir = pod();
+        datadir.set(POD, service_host);
+        let flags = "--listen 127.0.0.1:0 --rpc-listen 127.0.0.1:0 --explorer-listen 0.0.0.0:0";
+        let node = datadir.up_at(&flags.split(' ').collect::<Vec<_>>());
+        let url = node.summary["explorer"].as_str().unwrap();
+        let (_, port) = url.trim_end_matches('/').rsplit_once(':').unwrap();
+        TcpStream::connect(format!("{probed}:{port}")).expect(service_host);
+    }
 }

@@ -85,6 +85,15 @@ fn hosts_join_a_custom_network_with_the_command_that_they_are_given() {
 #[test]
 fn hosts_join_a_custom_network_on_an_ipv6_only_lan() {
     if let Some(lan) = Lan::new(3) {
+        // Linux prefers the interface that came up first, such as Docker's bridge before the Wi-Fi.
+        for command in [
+            "link add docker0 type veth peer name container",
+            "link set docker0 up",
+            "link set container up",
+            "route add multicast ff00::/8 dev docker0 table local metric 1",
+        ] {
+            ip(&format!("-n {} {command}", lan.host(0))).unwrap();
+        }
         join_the_first_host(&lan.ipv6_only(), "@/ip6/fd77::1/tcp/7667");
     }
 }

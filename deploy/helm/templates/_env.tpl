@@ -11,7 +11,7 @@ that it extends the lists of RPC users and of host names.
   "QUARRY_CHAIN" "/config/chain.toml"
   "QUARRY_DATADIR" "/data"
   "QUARRY_EXPLORER_LISTEN" "0.0.0.0:7669"
-  "QUARRY_LISTEN" "0.0.0.0:7667"
+  "QUARRY_LISTEN" "7667"
   "QUARRY_NO_MDNS" "true"
   "QUARRY_NODE_NAME" "node-$(ORDINAL)"
   "QUARRY_RPC_AUTH" "$(LAB_RPC_AUTH)"

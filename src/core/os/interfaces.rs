@@ -1,6 +1,7 @@
 //! The addresses at which other machines can reach this one.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::num::NonZeroU32;
 
 use if_addrs::IfAddr;
 
@@ -38,16 +39,19 @@ pub fn is_on_link(ip: IpAddr) -> bool {
     interface_for(ip, subnets()).is_some()
 }
 
-/// Whether `ip` is in a Docker network that this machine hosts, other than the default one. Compose
-/// creates such a network for each project.
+/// Whether `ip` is in a Docker or Podman network that this machine hosts, other than the default
+/// one. Compose creates such a network for each project.
 pub fn is_in_docker_network(ip: IpAddr) -> bool {
     !ip.is_loopback() && interface_for(ip, subnets()).is_some_and(|name| is_docker_bridge(&name))
 }
 
-/// Docker names the bridge after the network's ID. A router's `br-lan` is a real LAN.
+/// Docker names the bridge after the network's ID. A router's `br-lan` is a real LAN. Podman numbers
+/// its bridges, and 0 is the default network.
 fn is_docker_bridge(name: &str) -> bool {
     let id = name.strip_prefix("br-");
+    let number = name.trim_start_matches("cni-").strip_prefix("podman");
     id.is_some_and(|id| id.len() == 12 && id.bytes().all(|it| it.is_ascii_hexdigit()))
+        || number.is_some_and(|number| number.parse::<NonZeroU32>().is_ok())
 }
 
 /// The name, address and netmask of each interface.
@@ -93,6 +97,15 @@ pub fn is_ipv6_preferred() -> bool {
     own_addresses().first().is_some_and(IpAddr::is_ipv6)
 }
 
+/// Returns the index of the interface that has the best IPv6 address of [`own_addresses`]. A tunnel
+/// does not count, because it does not lead to the LAN.
+pub fn ipv6_lan_index() -> Option<u32> {
+    let mut interfaces = if_addrs::get_if_addrs().ok()?;
+    interfaces.retain(|interface| interface.ip().is_ipv6() && !interface.is_p2p());
+    let index_of = |ip| interfaces.iter().find(|it| it.ip() == ip)?.index;
+    own_addresses().into_iter().find_map(index_of)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -121,8 +134,10 @@ mod tests {
 
     #[test]
     fn only_the_bridges_of_created_networks_count_as_dockers() {
-        assert!(is_docker_bridge("br-0a1b2c3d4e5f"));
-        for name in ["br-lan", "br0", "br-abc", "docker0", "eth0"] {
+        for name in ["br-0a1b2c3d4e5f", "podman1", "podman12", "cni-podman1"] {
+            assert!(is_docker_bridge(name), "{name}");
+        }
+        for name in ["br-lan", "br0", "br-abc", "docker0", "podman0", "eth0"] {
             assert!(!is_docker_bridge(name), "{name}");
         }
     }

@@ -6,6 +6,7 @@
 
 use std::env;
 use std::fs::{self, File, Metadata};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -18,6 +19,17 @@ const SETGID: u32 = 0o2000;
 /// even with `enableServiceLinks: false`.
 pub fn is_pod() -> bool {
     env::var_os("KUBERNETES_SERVICE_HOST").is_some_and(|host| !host.is_empty())
+}
+
+/// Returns the address on which a server listens if it is given `ip`. A chart cannot know the IP
+/// family of its cluster, so in an IPv6 cluster, 0.0.0.0 becomes `::`, which serves both families.
+pub fn listen_ip(ip: IpAddr) -> IpAddr {
+    let is_ipv6 = |host: String| host.parse::<Ipv6Addr>().is_ok();
+    if ip == Ipv4Addr::UNSPECIFIED && env::var("KUBERNETES_SERVICE_HOST").is_ok_and(is_ipv6) {
+        Ipv6Addr::UNSPECIFIED.into()
+    } else {
+        ip
+    }
 }
 
 /// Returns whether this is a replica of the Compose file, whose LAN is the network to join.

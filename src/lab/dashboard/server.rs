@@ -44,7 +44,7 @@ pub(crate) struct Dashboard {
 impl Dashboard {
     /// Binds the dashboard's port. This comes first, so that a busy port changes nothing.
     pub(crate) async fn bind(at: ListenAt) -> Result<TcpListener, LabError> {
-        let ip = at.ip.unwrap_or(Ipv4Addr::LOCALHOST.into());
+        let ip = quarry_core::os::pod::listen_ip(at.ip.unwrap_or(Ipv4Addr::LOCALHOST.into()));
         let address = SocketAddr::new(ip, at.port.unwrap_or(DEFAULT_PORT));
         match TcpListener::bind(address).await {
             Err(error) if at.port.is_none() && error.kind() == io::ErrorKind::AddrInUse => {

@@ -16,7 +16,7 @@ use hickory_proto::rr::rdata::{PTR, TXT};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use libp2p::swarm::{FromSwarm, NetworkBehaviour, ToSwarm};
 use libp2p::{Multiaddr, PeerId, mdns};
-use quarry_core::os::interfaces::is_on_link;
+use quarry_core::os::interfaces::{ipv6_lan_index, is_on_link};
 use quarry_core::util::log;
 use tokio::io::ReadBuf;
 use tokio::net::UdpSocket;
@@ -53,7 +53,12 @@ fn service() -> Name {
 
 fn open() -> io::Result<UdpSocket> {
     let socket = share_port(Ipv6Addr::UNSPECIFIED.into())?;
-    socket.join_multicast_v6(&GROUP, 0)?;
+    // With index 0, the system takes the first interface that came up, such as an idle bridge.
+    let index = ipv6_lan_index().unwrap_or(0);
+    socket.join_multicast_v6(&GROUP, index)?;
+    if index != 0 {
+        socket2::SockRef::from(&socket).set_multicast_if_v6(index)?;
+    }
     UdpSocket::from_std(socket)
 }
 
@@ -159,7 +164,7 @@ impl NetworkBehaviour for MdnsIpv6 {
         match event {
             FromSwarm::NewListenAddr(new) if is_announced(new.addr) => {
                 self.listening.push(new.addr.clone());
-                // The default interface may have changed.
+                // The interface of the LAN may have changed.
                 self.socket = None;
                 self.queries.reset_immediately();
             }

@@ -210,7 +210,11 @@ pub(crate) fn bind_unless(
     is_busy: impl Fn(SocketAddr) -> bool,
 ) -> Result<Bound, PortError> {
     let (name, flag) = (service.name(), service.flag());
-    let ip = at.ip.unwrap_or(service.default_ip());
+    let ip = match (service, at.ip.unwrap_or(service.default_ip())) {
+        // libp2p needs a socket for each family.
+        (Service::P2p, ip) => ip,
+        (_, ip) => quarry_core::os::pod::listen_ip(ip),
+    };
     if let Some(port) = at.port {
         let address = SocketAddr::new(ip, port);
         return try_bind(address, None).map_err(|source| match source.kind() {

@@ -45,8 +45,8 @@ pub enum RebuildError {
     /// The network directory has no database to reindex.
     #[error("there is no database in {}", .0.display())]
     NoChain(PathBuf),
-    /// The database directory is a symbolic link or a mount point, so a rename cannot replace it.
-    #[error("cannot replace {} because it is a symbolic link or a mount point: link or mount its parent {} instead", .0.display(), parent(.0).display())]
+    /// A rename cannot replace the database directory.
+    #[error("cannot replace {} because it is a symbolic link or a mount point, or part of a container's image: link or mount its parent {} instead", .0.display(), parent(.0).display())]
     Fixed(PathBuf),
     /// There is not enough disk space for a second database.
     #[error("not enough disk space in {} for a second database: about {needed} bytes needed, {free} free", .path.display())]
@@ -210,7 +210,15 @@ pub fn reindex(
         }
     };
     let aside = dir.next_backup_path();
-    fs::rename(&old, &aside).map_err(io_error(&old))?;
+    match fs::rename(&old, &aside) {
+        // Only an attempt shows that overlayfs cannot rename a directory of a lower layer. No later
+        // attempt would succeed, so the old database must stay usable.
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+            remove_all(&new)?;
+            return Err(RebuildError::Fixed(old));
+        }
+        renamed => renamed.map_err(io_error(&old))?,
+    }
     fs::rename(&new, &old).map_err(io_error(&new))?;
     sync(dir.path())?;
     let keep = salvage || !reindexed.is_complete();
