@@ -5,6 +5,7 @@
 //! because it serves programs in the container.
 
 use std::env;
+use std::net::SocketAddr;
 
 /// Returns the host's port, if the variable is set.
 pub(super) fn port() -> Option<u16> {
@@ -17,6 +18,18 @@ pub(super) fn url(local: &str) -> String {
     let container = env::var("HOSTNAME").unwrap_or_else(|_| "CONTAINER".to_owned());
     let adapted = port().and_then(|port| adapt(local, port, &container));
     adapted.unwrap_or_else(|| local.to_owned())
+}
+
+/// Says how to publish an explorer that listens at `address`, if the image's container hides it.
+pub(super) fn explorer_note(address: SocketAddr) -> Option<String> {
+    let is_hidden = env::var_os("QUARRY_CONTAINER").is_some() && address.ip().is_loopback();
+    let port = address.port();
+    is_hidden.then(|| {
+        format!(
+            "the explorer listens on the container's loopback; to open it from the host, use \
+             `docker run -p 127.0.0.1:{port}:{port} … up --explorer-listen 0.0.0.0:{port}`"
+        )
+    })
 }
 
 fn adapt(local: &str, published: u16, container: &str) -> Option<String> {

@@ -139,7 +139,7 @@ def test_blocks_have_the_colour_of_their_miner_and_own_blocks_are_marked(page, n
         drawn, listed = page.locator(f'.tree-block[data-hash="{block}"]'), page.locator(f"#block-{block} [data-miner]")
         colours.append(drawn.evaluate(colour))
         assert listed.evaluate(colour) == colours[-1]
-        assert ["own" in it.inner_text() for it in (drawn, listed)] == [is_own] * 2
+        assert ["yours" in it.inner_text() for it in (drawn, listed)] == [is_own] * 2
     assert colours[0] != colours[1] == colours[2] != ""
 
 

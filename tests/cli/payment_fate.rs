@@ -176,7 +176,12 @@ fn wait_ends_with_the_confirmations_the_loss_or_a_signal() {
     wait_for_mempool(&datadir, 1);
     waiting.signal("-TERM");
     assert_eq!(waiting.wait(), None);
-    assert!(read(&datadir, "out").starts_with("Success!\n"));
+    let txid = json(&datadir, "rpc getrawmempool")[0].take();
+    let receipt = format!(
+        "Sent, but the wait has not finished.\n{}\n",
+        txid.as_str().unwrap()
+    );
+    assert_eq!(read(&datadir, "out"), receipt);
     assert!(read(&datadir, "err").contains("the wait was interrupted"));
 
     let mut waiting = start(&datadir, &pay("3 --wait --json"));

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use test_support::cli::{DataDir, wait_until};
 
+use super::development::RECIPIENT;
+
 /// Shell command that runs a node. `timeout` ends it even if the test fails, and `env` restores the
 /// default SIGHUP disposition in case the tests run under `nohup`.
 const UP: &str = "timeout --foreground 120 env --default-signal=HUP \"$quarry\" up --no-mine --no-mdns \
@@ -36,7 +38,9 @@ fn terminal_reports_peers_blocks_payments_and_the_losses_of_a_reorg() {
     other.run(&["mine", "101"]).ok();
     let [address, other_address] = [&watched, &other].map(|it| it.run(&["list-addresses"]).ok());
     let peer = other.up(&[]);
-    let _terminal = watched.on_terminal(&format!("exec {UP}"));
+    // A paused miner, so that the status line has a count of blocks.
+    let up = UP.replace("--no-mine", "--hash-rate 0");
+    let _terminal = watched.on_terminal(&format!("stty cols 200; exec {up}"));
     wait_for(&watched, "stops the node");
     watched.run(&["mine", "1"]).ok();
     wait_for(
@@ -52,6 +56,7 @@ fn terminal_reports_peers_blocks_payments_and_the_losses_of_a_reorg() {
         &watched,
         "more work replaced 3 blocks after height 0. You lost 150 coins from 3 block rewards.",
     );
+    wait_for(&watched, " found (3 lost)");
     watched.run(&["rpc", "waitforblockheight", "101"]).ok();
     other.run(&["rpc", "sendtoaddress", &address, "12.5"]).ok();
     wait_for(&watched, "A payment to you of 12.5 coins is pending");
@@ -73,6 +78,27 @@ fn terminal_reports_peers_blocks_payments_and_the_losses_of_a_reorg() {
     wait_for(&watched, "A payment from you of 2 coins is replaced");
     wait_for(&watched, "at 127.0.0.1 left.");
     wait_for(&watched, "warning: no peers are connected");
+}
+
+#[test]
+fn send_shows_its_txid_once_on_a_terminal() {
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_CHAIN", "regtest");
+    datadir.run(&["mine", "101"]).ok();
+    let send = format!("\"$quarry\" send --to {RECIPIENT} --amount 1 --wait");
+    assert_eq!(datadir.on_terminal(&send).wait(), Some(0));
+    let shown = fs::read_to_string(datadir.file("terminal.log")).unwrap();
+    let (_, receipt) = shown.split_once("Success!").expect("a receipt");
+    let txid = receipt.split_whitespace().next().unwrap();
+    assert_eq!(
+        (txid.len(), shown.matches(txid).count()),
+        (64, 1),
+        "{shown}"
+    );
+    assert!(
+        shown.contains(&format!("Sent the payment …{}.", &txid[52..])),
+        "{shown}"
+    );
 }
 
 /// The OS suspends a background job that reads the keyboard, so such a node must not enter

@@ -3,13 +3,14 @@
 //! A running node relays the transaction. Without a node, this process mines a block that contains
 //! it and pays the reward to the sender.
 
+use std::io::{self, IsTerminal};
 use std::num::NonZeroU32;
 use std::thread::sleep;
 use std::time::Duration;
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
-use quarry_core::util::format::count;
+use quarry_core::util::format::{count, tail};
 use quarry_node::rpc::results::{
     GetWalletBalance, ListPayments, PaymentEntry, PaymentState, SendFrom,
 };
@@ -41,6 +42,8 @@ struct Receipt {
     warnings: Vec<String>,
     /// The latest state that `--wait` has seen.
     state: Option<PaymentEntry>,
+    /// Whether a signal has ended `--wait`.
+    is_interrupted: bool,
 }
 
 /// Makes the payment and prints its txid.
@@ -162,6 +165,7 @@ fn pay(
                     earlier: Vec::new(),
                     warnings: Vec::new(),
                     state: Some(first),
+                    is_interrupted: false,
                 };
                 return show(context, &receipt, Err(error)).map(|()| receipt);
             }
@@ -172,15 +176,16 @@ fn pay(
     };
     let (txid, is_repeated) = (sent.txid, sent.repeated == Some(true));
     // The command may be killed while it mines or waits.
+    let name = abbreviated_on_terminal(txid);
     if is_repeated {
-        let text = format!("Sent {txid} before, with the same ID; nothing more is paid.");
+        let text = format!("Sent {name} before, with the same ID; nothing more is paid.");
         context
             .out
             .report(json!({ "txid": txid, "repeated": true }), &text);
     } else if args.wait.is_some() || !wallet.has_node() {
         context
             .out
-            .report(json!({ "txid": txid }), &format!("Sent {txid}."));
+            .report(json!({ "txid": txid }), &format!("Sent {name}."));
     }
     let earlier = sent.earlier.unwrap_or_default();
     let repeats = earlier.iter().map(|txid| {
@@ -234,7 +239,18 @@ fn pay(
         earlier,
         warnings,
         state: None,
+        is_interrupted: false,
     })
+}
+
+/// Names a payment before its receipt, which a terminal shows next to it with the whole txid.
+fn abbreviated_on_terminal(txid: Txid) -> String {
+    let txid = txid.to_string();
+    if io::stdout().is_terminal() && io::stderr().is_terminal() {
+        format!("the payment …{}", tail(&txid))
+    } else {
+        txid
+    }
 }
 
 fn sentence(payment: &PaymentEntry) -> String {
@@ -315,6 +331,7 @@ fn wait<'a>(
     );
     bar.suspend(|| out.note(format_args!("warning: {text}")));
     receipt.warnings.push(text);
+    receipt.is_interrupted = true;
     Ok(())
 }
 
@@ -342,7 +359,12 @@ fn show(context: &Context, receipt: &Receipt, waited: CliResult) -> CliResult {
     }
     match waited {
         Ok(()) => {
-            let shown = context.out.show(|| result, || format!("Success!\n{txid}"));
+            let outcome = if receipt.is_interrupted {
+                "Sent, but the wait has not finished."
+            } else {
+                "Success!"
+            };
+            let shown = context.out.show(|| result, || format!("{outcome}\n{txid}"));
             shown.map_err(|it| it.map_message(|text| format!("{text}; the payment {txid} is made")))
         }
         Err(error) if context.out.is_json() => {

@@ -57,6 +57,8 @@ pub struct ActivityWatch {
     peers: BTreeMap<String, String>,
     /// The latest block that this node has mined.
     mined: Option<BlockHash>,
+    /// The blocks whose rewards the operator has lost in reorgs, unless they have returned.
+    lost: HashSet<BlockHash>,
 }
 
 impl ActivityWatch {
@@ -70,7 +72,13 @@ impl ActivityWatch {
             payout,
             peers: BTreeMap::new(),
             mined: None,
+            lost: HashSet::new(),
         }
+    }
+
+    /// Returns how many of the rewards that [`Self::poll`] has reported as lost are still lost.
+    pub fn lost_rewards(&self) -> usize {
+        self.lost.len()
     }
 
     /// Waits for a reorg. Returns `None` once the node stops.
@@ -157,11 +165,14 @@ impl ActivityWatch {
                     hash,
                     height,
                     block,
-                }) => found.push(Activity::Block {
-                    height: *height,
-                    is_mined_here: mined.contains(hash),
-                    reward: reward(block, &owned),
-                }),
+                }) => {
+                    self.lost.remove(hash);
+                    found.push(Activity::Block {
+                        height: *height,
+                        is_mined_here: mined.contains(hash),
+                        reward: reward(block, &owned),
+                    });
+                }
                 Event::Chain(ChainEvent::Reorg {
                     fork_height,
                     old_tip,
@@ -193,7 +204,7 @@ impl ActivityWatch {
 
     /// Reads the disconnected blocks. Returns `None` if the node stops or its database fails.
     fn reorg(
-        &self,
+        &mut self,
         fork_height: u32,
         old_tip: BlockHash,
         stop: &CancellationToken,
@@ -209,6 +220,7 @@ impl ActivityWatch {
             let amount = reward(&block, &self.owned([&block]));
             if amount > Amount::ZERO && reader.transaction(&txid).ok()?.is_none() {
                 lost.push((txid, amount));
+                self.lost.extend(self.events.is_some().then_some(hash));
             }
             hash = block.header.prev_block;
         }

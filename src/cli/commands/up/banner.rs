@@ -46,6 +46,12 @@ pub(super) struct Summary {
     /// Whether the node has a list of allowed peers.
     #[serde(skip)]
     is_restricted: bool,
+    /// Whether nodes on the LAN can find this one.
+    #[serde(skip)]
+    has_mdns: bool,
+    /// How to reach an explorer that listens only inside a container.
+    #[serde(skip)]
+    container_note: Option<String>,
     /// The address in the invitation.
     #[serde(skip)]
     address: String,
@@ -107,6 +113,8 @@ impl Summary {
             commands: commands.map(|words| context.command(words)).into(),
             invitation: None,
             is_restricted: context.settings.allow_peer.is_some(),
+            has_mdns: config.mdns && !endpoints.p2p.ip().is_loopback(),
+            container_note: published::explorer_note(endpoints.explorer),
             address: String::new(),
             has_upnp_failed: false,
             network_key: config
@@ -136,6 +144,9 @@ impl Summary {
     pub(super) fn log(&self) {
         for note in &self.stepped_over {
             tracing::warn!("{note}");
+        }
+        if let Some(note) = &self.container_note {
+            tracing::info!("{note}");
         }
         tracing::info!(
             version = self.version,
@@ -200,11 +211,8 @@ impl Summary {
         let rows = rows.into_iter().chain(stratum);
         let mut lines = vec![format!("Quarry {}", self.version), String::new()];
         lines.extend(rows.map(|(name, value)| format!("  {name:<12} {value}")));
-        lines.extend(
-            self.stepped_over
-                .iter()
-                .map(|note| format!("  note: {note}")),
-        );
+        let notes = self.stepped_over.iter().chain(&self.container_note);
+        lines.extend(notes.map(|note| format!("  note: {note}")));
         lines.extend(self.mocktime.map(|time| {
             format!("  note: the chain is dated in the future, so the mock time is set to {time}")
         }));
@@ -224,15 +232,24 @@ impl Summary {
             .network_key
             .as_ref()
             .map_or("", |_| " --network-key-file KEY");
+        let (introduction, place) = if self.has_mdns {
+            (
+                "Nodes of this network on the same LAN find each other by mDNS.\n\
+                 Any other node joins this one with:",
+                ", but on another LAN,",
+            )
+        } else {
+            ("Another node joins this one with:", "")
+        };
         let mut lines = vec![
             String::new(),
-            "Another node joins this one with:".to_owned(),
+            introduction.to_owned(),
             format!("  quarry up{key} --join {invitation}"),
         ];
         let key = self.network_key.iter();
         lines.extend(key.map(|key| format!("  KEY is a copy of {}", key.display())));
         lines.push(format!(
-            "  A node that is already on this network needs only --peer {}",
+            "  A node that is already on this network{place} needs only --peer {}",
             self.address
         ));
         if self.has_upnp_failed {
@@ -276,7 +293,7 @@ mod tests {
         };
         let context = Context::new(&global, *up).expect("valid context");
         let config = super::super::config(&context).expect("valid settings");
-        let address = "127.0.0.1:1".parse().expect("valid address");
+        let address = "10.0.0.7:1".parse().expect("valid address");
         let endpoints = Endpoints {
             p2p: address,
             rpc: address,
@@ -320,6 +337,11 @@ mod tests {
                 "{banner}"
             );
             assert!(banner.contains(" --peer 10.0.0.7:1\n"), "{banner}");
+            assert_eq!(
+                banner.contains("mDNS"),
+                chain != Some("regtest"),
+                "{banner}"
+            );
             // There is no wallet yet, so `list-addresses` would fail.
             assert!(banner.contains("create-wallet\n"), "{banner}");
         }

@@ -1,5 +1,6 @@
 //! Says in sentences what happens at a node, and summarises bursts.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use crossterm::style::Stylize;
@@ -20,8 +21,13 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// More activities of one topic in one output become a summary.
 const MAX_LINES_PER_TOPIC: usize = 3;
 
-/// Prints the node's activity until `stop` is cancelled.
-pub(super) async fn print(screen: &Screen, mut watch: ActivityWatch, stop: &CancellationToken) {
+/// Prints the node's activity, and keeps `lost_rewards` current, until `stop` is cancelled.
+pub(super) async fn print(
+    screen: &Screen,
+    mut watch: ActivityWatch,
+    lost_rewards: &Cell<usize>,
+    stop: &CancellationToken,
+) {
     let (mut waiting, mut next_output) = (Vec::new(), Instant::now());
     while stop
         .run_until_cancelled(sleep(POLL_INTERVAL))
@@ -29,6 +35,7 @@ pub(super) async fn print(screen: &Screen, mut watch: ActivityWatch, stop: &Canc
         .is_some()
     {
         waiting.extend(watch.poll(stop).await);
+        lost_rewards.set(watch.lost_rewards());
         if waiting.is_empty() || Instant::now() < next_output || stop.is_cancelled() {
             continue;
         }

@@ -8,6 +8,7 @@ mod join;
 mod outlook;
 mod status_line;
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
@@ -355,9 +356,10 @@ async fn run_node(
         }
         if let Some(screen) = &screen {
             let status_command = context.command("status");
+            let lost = Cell::new(0);
             tokio::join!(
-                status_line::run(screen, &view, &config.spec, &status_command, &stop),
-                feed::print(screen, watch, &stop)
+                status_line::run(screen, &view, &config.spec, &status_command, &lost, &stop),
+                feed::print(screen, watch, &lost, &stop)
             );
         } else {
             feed::log_losses(watch, &stop).await;

@@ -1,5 +1,6 @@
 //! The live status line of `quarry up`.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use quarry_core::consensus::ChainSpec;
@@ -22,6 +23,7 @@ pub(super) async fn run(
     view: &NodeView,
     spec: &ChainSpec,
     status_command: &str,
+    lost_rewards: &Cell<usize>,
     stop: &CancellationToken,
 ) {
     let (mut outlook, started) = (Outlook::default(), Instant::now());
@@ -32,7 +34,7 @@ pub(super) async fn run(
         screen.set_status(
             reminder(&view.network().diagnosis().warnings, status_command)
                 + &outlook.lines(view, &status, spec, started.elapsed(), width)
-                + &line(&status, unix_now(), width),
+                + &line(&status, lost_rewards.get(), unix_now(), width),
         );
     }
     screen.set_status("Stopping…".to_owned());
@@ -64,7 +66,7 @@ enum Priority {
     Height,
 }
 
-fn line(status: &NodeStatus, now: u64, width: usize) -> String {
+fn line(status: &NodeStatus, lost: usize, now: u64, width: usize) -> String {
     // The age of the genesis block says nothing about the node's progress.
     let tip = match status.tip.height {
         0 => "no block yet".to_owned(),
@@ -75,13 +77,16 @@ fn line(status: &NodeStatus, now: u64, width: usize) -> String {
     };
     let peers = plural(status.network.peers, "peer", "peers");
     let mempool = format!("{} in mempool", plural(status.mempool, "tx", "txs"));
-    let external = status.stratum.as_ref().map(external_miners);
+    // The losses stand once, next to the first count of blocks.
+    let lost_externally = status.miner.payout.map_or(lost, |_| 0);
+    let stratum = status.stratum.as_ref();
+    let external = stratum.map(|stratum| external_miners(stratum, lost_externally));
     let groups = vec![
         vec![(Priority::Height, format!("height {}", status.tip.height))],
         vec![(Priority::TipAge, tip)],
         vec![(Priority::Peers, peers)],
         vec![(Priority::Mempool, mempool)],
-        mining(status),
+        mining(status, lost),
         Vec::from_iter(external.map(|text| (Priority::External, text))),
     ];
     fitted(groups, width)
@@ -110,23 +115,26 @@ fn fitted(mut groups: Vec<Vec<Field>>, width: usize) -> String {
     }
 }
 
-fn external_miners(stratum: &StratumInfo) -> String {
+fn external_miners(stratum: &StratumInfo, lost: usize) -> String {
     format!(
         "{} external: {}, {}",
         stratum.active_workers,
         format::hash_rate(stratum.hash_rate),
-        found(stratum.blocks_found, stratum.stale_blocks)
+        found(stratum.blocks_found, stratum.stale_blocks, lost)
     )
 }
 
-fn found(blocks: u64, stale: u64) -> String {
-    match stale {
-        0 => format!("{blocks} found"),
-        stale => format!("{blocks} found ({stale} stale)"),
+/// A stale block came too late to become the tip. A lost one was replaced in a reorg.
+fn found(blocks: u64, stale: u64, lost: usize) -> String {
+    match (stale, lost) {
+        (0, 0) => format!("{blocks} found"),
+        (_, 0) => format!("{blocks} found ({stale} stale)"),
+        (0, _) => format!("{blocks} found ({lost} lost)"),
+        _ => format!("{blocks} found ({stale} stale, {lost} lost)"),
     }
 }
 
-fn mining(status: &NodeStatus) -> Vec<Field> {
+fn mining(status: &NodeStatus, lost: usize) -> Vec<Field> {
     let miner = &status.miner;
     if miner.payout.is_none() {
         return Vec::new();
@@ -136,7 +144,7 @@ fn mining(status: &NodeStatus) -> Vec<Field> {
         let time = format::duration(time.as_secs());
         parts.push((Priority::ExpectedTime, format!("a block in about {time}")));
     }
-    let found = found(miner.blocks_found, miner.stale_blocks);
+    let found = found(miner.blocks_found, miner.stale_blocks, lost);
     parts.push((Priority::Found, found));
     parts
 }

@@ -69,8 +69,9 @@ function colorOf(address, isOwn) {
  */
 function look({ state, title, miner, own }) {
   if (!miner) return { state, title };
-  const by = own ? `this node (${miner})` : miner;
-  return { state, title: `${title}, mined by ${by}`, color: colorOf(miner, own), badge: own ? "own" : "" };
+  // Several nodes can mine to one address, so a block does not show which of them has found it.
+  const payee = own ? `this node's mining address, ${miner}` : miner;
+  return { state, title: `${title}, pays ${payee}`, color: colorOf(miner, own), badge: own ? "yours" : "" };
 }
 
 function drawBlocks() {

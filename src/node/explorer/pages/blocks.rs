@@ -91,7 +91,7 @@ pub fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, RequestErro
                     @let is_own = miner.as_ref().is_some_and(|it| it.is_own);
                     td.short data-miner=[address] data-own[is_own] {
                         (block.height)
-                        @if is_own { " " span.badge title="Pays this node's mining address" { "own" } }
+                        @if is_own { " " span.badge title="Pays this node's mining address" { "yours" } }
                     }
                     td { (short_block_link(&block.hash)) }
                     td.wide { @if let Some(miner) = miner { (address_link(site, miner.hash)) } }
