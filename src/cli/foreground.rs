@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
+use quarry_core::os::pod::is_replica;
 use quarry_node::node;
 use tokio::runtime::Builder;
 use tokio_util::sync::CancellationToken;
@@ -22,6 +23,9 @@ const MAX_WORKERS: usize = 4;
 
 /// On a screen, reorgs and payments get lines of their own.
 const SCREEN_FILTER: &str = "warn,reorg=off,quarry::wallet_service::fate=off";
+
+/// Compose shows the logs of all replicas together, so a mined block gets only its `block connected`.
+const REPLICA_FILTER: &str = "info,quarry::miner::cpu::controller=warn";
 
 /// Shutdown timeout of the tokio runtime, after the work has ended.
 const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
@@ -74,7 +78,8 @@ pub(crate) fn start_output(
         }),
         None => {
             let own = [context.network().log_file(), context.datadir.lab_log_file()];
-            context.log_to("info", colours, caller, move |line| {
+            let filter = if is_replica() { REPLICA_FILTER } else { "info" };
+            context.log_to(filter, colours, caller, move |line| {
                 super::bounded_log::write(&own, line)
             })
         }

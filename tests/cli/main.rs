@@ -8,6 +8,8 @@ mod development;
 mod doctor;
 #[cfg(target_os = "linux")]
 mod ephemeral;
+#[cfg(target_os = "linux")]
+mod image;
 mod join;
 mod life_cycle;
 mod network;

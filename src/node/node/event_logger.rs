@@ -9,7 +9,7 @@ use quarry_core::util::{LogLimiter, TokenBucket, log};
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
-use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, PeerEvent};
+use crate::events::{ChainEvent, Entry, Event, EventReader, MempoolEvent, PeerEvent};
 
 /// Capacity of the notice channel. A slower receiver loses the oldest notices.
 pub(super) const NOTICE_CAPACITY: usize = 64;
@@ -48,22 +48,24 @@ pub(super) async fn report(
 ) -> Result<(), std::convert::Infallible> {
     let started = std::time::Instant::now();
     let mut budgets = Budgets::new();
+    let mut last_mined = None;
     loop {
-        let event = tokio::select! {
+        let entry = tokio::select! {
             () = cancel.cancelled() => return Ok(()),
-            event = events.next() => event,
+            entry = events.next_entry() => entry,
         };
-        match event {
-            Ok((_, event)) => {
+        match entry {
+            Ok((_, Entry::BlockSeen(seen))) if seen.mined => last_mined = Some(seen.hash),
+            Ok((_, Entry::BlockSeen(_))) => {}
+            Ok((_, Entry::Event(event, _))) => {
                 let now = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
                 if budgets.allow(&event, now) {
-                    log_event(&event, &notices);
+                    log_event(&event, last_mined, &notices);
                 }
             }
-            Err(lagged) => log::debug!(
-                missed = lagged.missed,
-                "the event logger lagged and skipped events"
-            ),
+            Ok((_, Entry::Released(..))) | Err(_) => {
+                log::debug!("the event logger lagged and skipped events");
+            }
         }
     }
 }
@@ -96,9 +98,9 @@ impl Budgets {
     }
 }
 
-fn log_event(event: &Event, notices: &broadcast::Sender<Notice>) {
+fn log_event(event: &Event, last_mined: Option<BlockHash>, notices: &broadcast::Sender<Notice>) {
     match event {
-        Event::Chain(event) => log_chain_event(event, notices),
+        Event::Chain(event) => log_chain_event(event, last_mined, notices),
         Event::Mempool(MempoolEvent::Added {
             txid, fee, local, ..
         }) => {
@@ -120,7 +122,11 @@ fn log_event(event: &Event, notices: &broadcast::Sender<Notice>) {
     }
 }
 
-fn log_chain_event(event: &ChainEvent, notices: &broadcast::Sender<Notice>) {
+fn log_chain_event(
+    event: &ChainEvent,
+    last_mined: Option<BlockHash>,
+    notices: &broadcast::Sender<Notice>,
+) {
     match event {
         ChainEvent::Connected {
             hash,
@@ -128,7 +134,8 @@ fn log_chain_event(event: &ChainEvent, notices: &broadcast::Sender<Notice>) {
             block,
         } => {
             let transactions = block.transactions.len();
-            log::info!(height, %hash, transactions, "block connected");
+            let mined = (last_mined == Some(*hash)).then_some(true);
+            log::info!(height, %hash, transactions, mined, "block connected");
         }
         ChainEvent::Disconnected { hash, height, .. } => {
             log::info!(height, %hash, "block disconnected");

@@ -33,6 +33,8 @@ pub(super) struct View<'a> {
     replaced: HashMap<usize, u32>,
     /// Whether a partition has ended, but the nodes do not have the same tip yet.
     is_healing: bool,
+    /// Whether a node gets a line for each new tip or peer. Attached nodes log those themselves.
+    has_line_per_change: bool,
 }
 
 impl<'a> View<'a> {
@@ -44,6 +46,7 @@ impl<'a> View<'a> {
             datadirs: Vec::new(),
             replaced: HashMap::new(),
             is_healing: false,
+            has_line_per_change: true,
         }
     }
 
@@ -55,6 +58,7 @@ impl<'a> View<'a> {
         endpoint: &Endpoint,
     ) -> CliResult {
         self.datadirs = Vec::from_iter(status.nodes.iter().map(|node| node.datadir.clone()));
+        self.has_line_per_change = !status.attached || self.context.out.is_json();
         for Record { event, .. } in records.iter().map(Arc::as_ref) {
             self.observed.apply(event);
             if *event == Event::Started {
@@ -108,7 +112,7 @@ impl<'a> View<'a> {
             }
             Event::Connection { a, b, .. } => {
                 for node in [*a, *b] {
-                    self.print_if_up(node, 0)?;
+                    self.print_change(node, 0)?;
                 }
             }
             Event::Reorg {
@@ -116,7 +120,7 @@ impl<'a> View<'a> {
             } => *self.replaced.entry(*node).or_default() += disconnected,
             Event::Tip { node, hash, height } => {
                 let replaced = self.replaced.remove(node).unwrap_or(0);
-                self.print_if_up(*node, replaced)?;
+                self.print_change(*node, replaced)?;
                 if let Some(screen) = self.screen.filter(|_| replaced > 0) {
                     let tip = hash.to_string();
                     let tip = format::tail(&tip);
@@ -261,9 +265,11 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    fn print_if_up(&self, number: usize, replaced: u32) -> CliResult {
+    fn print_change(&self, number: usize, replaced: u32) -> CliResult {
         match self.observed.node(number) {
-            Some(node) if node.state == NodeState::Up => self.print_node(number, replaced),
+            Some(node) if node.state == NodeState::Up && self.has_line_per_change => {
+                self.print_node(number, replaced)
+            }
             _ => Ok(()),
         }
     }

@@ -1,0 +1,69 @@
+//! What the container image imposes on a node: layers, a loopback of its own, and a shared log.
+
+use std::fs;
+
+use test_support::cli::{DataDir, wait_until};
+use test_support::harness::skipped;
+
+fn regtest() -> DataDir {
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_CHAIN", "regtest");
+    datadir
+}
+
+fn log(datadir: &DataDir) -> String {
+    fs::read_to_string(datadir.file("test.log")).unwrap()
+}
+
+#[test]
+fn failed_reindex_in_an_image_layer_leaves_the_chain_usable() {
+    // The mounts end with the shell's namespace. The layers are in memory, because they cannot be
+    // on another overlayfs.
+    const MOUNT: &str = r#"cd "$QUARRY_DATADIR" && mount -t tmpfs tmpfs . && cd "$PWD" &&
+        mkdir image upper work merged && "$quarry" --datadir image/data mine 2 > out &&
+        mount -t overlay -o lowerdir=image,upperdir=upper,workdir=work,redirect_dir=off overlay merged"#;
+    let datadir = regtest();
+    let in_container = |line: &str| datadir.shell(&format!("unshare -m sh -c '{MOUNT} && {line}'"));
+    if in_container("true").status != 0 {
+        return skipped("a chain in an image's layer", "overlayfs needs root");
+    }
+    let run = in_container(
+        r#"export QUARRY_DATADIR=merged/data && ! "$quarry" reindex && "$quarry" mine 1 > out &&
+        "$quarry" --json status"#,
+    );
+    assert!(
+        run.stderr.contains("part of a container's image"),
+        "{run:?}"
+    );
+    assert!(run.ok().contains(r#""height": 3"#));
+}
+
+#[test]
+fn node_in_a_container_says_how_to_publish_its_explorer() {
+    for is_container in [false, true] {
+        let mut datadir = regtest();
+        if is_container {
+            datadir.set("QUARRY_CONTAINER", "1");
+        }
+        let _node = datadir.up(&[]);
+        wait_until("the summary", || log(&datadir).contains("node is up"));
+        assert_eq!(
+            log(&datadir).contains("--explorer-listen 0.0.0.0:"),
+            is_container
+        );
+    }
+}
+
+#[test]
+fn replica_logs_one_line_for_a_block_that_it_has_mined() {
+    let mut datadir = regtest();
+    datadir.set("QUARRY_REPLICA", "1");
+    let _node = datadir.up(&["--hash-rate", "20"]);
+    wait_until("two blocks", || log(&datadir).contains("height=2 "));
+    let log = log(&datadir);
+    let lines: Vec<_> = log.lines().filter(|it| it.contains("height=1 ")).collect();
+    assert!(
+        matches!(lines[..], [line] if line.ends_with("mined=true")),
+        "{log}"
+    );
+}
