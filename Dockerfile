@@ -1,7 +1,8 @@
 # A two-stage image that runs Quarry as an unprivileged user. It builds with BuildKit and with the
 # classic builder. The base images are arguments, so that local images can replace them offline.
 ARG BUILDER_IMAGE=rust:1-bookworm
-ARG RUNTIME_IMAGE=debian:bookworm-slim
+# The newer its C library, the more Linux machines can put their own binary on it (deploy/image).
+ARG RUNTIME_IMAGE=debian:trixie-slim
 
 FROM ${BUILDER_IMAGE} AS builder
 # The label lets `docker image prune --filter` remove this stage.
@@ -44,6 +45,7 @@ RUN find build.rs proto src -exec touch {} + \
     && deploy/notices /out/doc \
     && cp LICENSE-MIT LICENSE-APACHE /out/doc/
 
+# deploy/image builds this stage alone, and supplies /out.
 FROM ${RUNTIME_IMAGE}
 RUN if ls /usr/lib/*/libstdc++.so.6; \
     then echo "the C++ library is in the base image"; \
@@ -60,7 +62,7 @@ COPY --from=builder /out/quarry /usr/local/bin/quarry
 
 # P2P, RPC and explorer. By default the last two listen only on the container's loopback.
 EXPOSE 7667/tcp 7667/udp 7668/tcp 7669/tcp
-ENV QUARRY_DATADIR=/data
+ENV QUARRY_DATADIR=/data QUARRY_CONTAINER=1
 VOLUME /data
 # A number, because Kubernetes cannot check runAsNonRoot against a name.
 USER 10001

@@ -325,12 +325,8 @@ lint-workflows: #- Check the GitHub workflows with actionlint
 	@deploy/setup shellcheck actionlint
 	@if command -v actionlint > /dev/null; then actionlint .github/workflows/*.yml; else echo "skipped: actionlint is not installed"; fi
 
-# The build context has no .git, so the image gets its commit as an argument.
-COMMIT = $(or $(QUARRY_COMMIT),$(if $(wildcard .git),$(shell git rev-parse --verify --quiet HEAD 2> /dev/null)))
-
-docker: ## Build the image; BUILDER_IMAGE and RUNTIME_IMAGE override the base images
-	docker build --tag quarry --build-arg QUARRY_COMMIT='$(COMMIT)' \
-	  $(foreach base,BUILDER_IMAGE RUNTIME_IMAGE,$(if $($(base)),--build-arg $(base))) .
+docker: ## Build the image, on Linux from the binary of `make run`; BUILDER_IMAGE and RUNTIME_IMAGE override the base images
+	deploy/image
 
 network: ## Start a mining network of NODES (3) containers
 	deploy/network --num-nodes $(or $(NODES),3)

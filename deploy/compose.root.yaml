@@ -1,5 +1,4 @@
-# What a plain `docker compose up` in the repository's root adds to compose.yaml (see ../.env): three nodes, and a
-# dashboard whose link stays the same. Port 7660 is left to `quarry network`.
+# For commands that name this file after compose.yaml. Together, the two give the network of ../compose.yaml.
 services:
   node:
     deploy:

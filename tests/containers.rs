@@ -60,7 +60,8 @@ fn compose_network_keeps_its_chain_and_stays_open() {
     run_script("tests/containers/open.sh");
 }
 
-/// Runs `docker compose up` in the repository's root, and the guide's pytest recipe.
+/// Runs `docker compose up` in the root of a checkout below another project, and the guide's pytest
+/// recipe.
 #[test]
 #[ignore = "`make test-containers` runs it"]
 fn compose_in_the_root_serves_a_fixed_link_and_an_application() {
@@ -106,6 +107,11 @@ mod without_docker {
     #[test]
     fn build_finds_its_commit_in_a_checkout_an_archive_or_a_variable() {
         run_script("tests/containers/commit.sh");
+    }
+
+    #[test]
+    fn image_has_the_current_binary_or_is_built_from_source() {
+        run_script("tests/containers/compile-once.sh");
     }
 
     #[test]

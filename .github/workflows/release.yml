@@ -71,7 +71,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: make docker
+      - run: docker build --tag quarry --build-arg QUARRY_COMMIT .
       - name: Run the image
         run: |
           test "$(docker run --rm quarry --version)" = "quarry ${GITHUB_REF_NAME#v} (${QUARRY_COMMIT:0:7})"

@@ -1,14 +1,12 @@
 #!/usr/bin/env bash
-# Builds the Dockerfile's runtime stage around the binary under test, without compiling anything:
+# Builds the image around the binary under test, without compiling anything:
 #
 #     image.sh RELEASE_DIR TAG
 #
 # The base is $RUNTIME_IMAGE, a stand-in (stand-ins.sh) or the Dockerfile's runtime image. Exits with
-# 77 if there is none, or if the binary does not run on it.
+# 77 if there is none, or if the binary needs newer libraries than it has.
 set -euo pipefail
 
-binary=$1/quarry
-tag=$2
 root=$(cd "$(dirname "$0")/../.." && pwd)
 
 skip() {
@@ -27,20 +25,7 @@ else
         skip "cannot pull $base"
 fi
 
-context=$(mktemp -d)
-trap 'rm -rf "$context"' EXIT
-cp -R "$root/deploy" "$context/"
-install -s "$binary" "$context/quarry"
-"$root/deploy/notices" "$context/doc"
-{
-    printf '%s\n' 'ARG RUNTIME_IMAGE' 'FROM scratch AS builder' 'COPY quarry /out/quarry' \
-        'COPY doc /out/doc' 'LABEL quarry.stage=binary'
-    sed -n '/^FROM .{RUNTIME_IMAGE}/,$p' "$root/Dockerfile"
-} > "$context/Dockerfile"
-docker build --quiet --build-arg "RUNTIME_IMAGE=$base" --tag "$tag" "$context" > /dev/null
-docker image prune --force --filter label=quarry.stage=binary > /dev/null
-
-if ! output=$(docker run --rm --network none "$tag" --version 2>&1); then
+if ! output=$(RUNTIME_IMAGE=$base "$root/deploy/image" "$2" "$1/quarry" 2>&1); then
     [[ $output != *GLIBC* ]] || skip "$base has older libraries than this machine"
     echo "$output" >&2
     exit 1

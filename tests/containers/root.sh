@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks a plain `docker compose up` in the repository's root, and the pytest recipe of
+# Checks a plain `docker compose up` in the root of the sources, and the pytest recipe of
 # docs/development.md beside it. tests/containers.rs runs this:
 #
 #     root.sh RELEASE_DIR
@@ -22,7 +22,11 @@ fi
 "$root/tests/containers/image.sh" "$1" "$QUARRY_IMAGE"
 # shellcheck source=tests/containers/checks.sh
 . "$root/tests/containers/checks.sh"
-cd "$root"
+# Some versions of Compose search the parent directories before they read .env.
+mkdir "$scratch/checkout"
+cp -R "$root"/{.env,compose.yaml,deploy} "$scratch/checkout"
+echo 'services: {other: {image: other}}' > "$scratch/compose.yaml"
+cd "$scratch/checkout"
 
 compose() { "${tool[@]}" "$@"; }
 lab() { compose exec -T lab quarry network "$@"; }
@@ -31,12 +35,22 @@ up() { quietly compose up --detach && agree; }
 link() { compose logs --no-color lab | sed -n 's/.*Dashboard: //p' | tail -n 1; }
 http() { curl --silent --show-error --fail --noproxy '*' --max-time 60 "$@"; }
 
+# The lab's output ends with the link, and each node has one line with the block $1.
+is_quiet() {
+    local node output
+    [[ $(docker logs "$(compose ps -q lab)" 2>&1 | tail -n 1) == "Dashboard: "* ]] || return 1
+    for node in $(compose ps -q node); do
+        output=$(docker logs "$node" 2>&1 | grep -F "$1")
+        [[ $output == *"block connected"* && $output != *$'\n'* ]] || return 1
+    done
+}
+
 # rpc NODE METHOD CURL_FLAG…
 rpc() { http --data "{\"id\": 1, \"method\": \"$2\"}" "${@:3}" "$(compose port --index "$1" node 7668)"; }
 
 # recipe NUMBER: prints that block of the guide's Python code.
 recipe() {
-    awk -v wanted="$1" '/^```/ { inside = $0 == "```python" && ++count == wanted; next } inside' docs/development.md
+    awk -v wanted="$1" '/^```/ { inside = $0 == "```python" && ++count == wanted; next } inside' "$root/docs/development.md"
 }
 
 finish() {
@@ -52,6 +66,8 @@ finish() {
 trap finish EXIT
 quietly compose down --volumes # after an interrupted run
 
+check "Compose finds this project" test "$(compose config --services | sort | paste -s -d ,)" = lab,node
+check "the two files in deploy give the same ports" prints 7650 compose -f deploy/compose.yaml -f deploy/compose.root.yaml config
 QUARRY_MINING_ADDRESS=$nobody check "three nodes start" up
 first=$(link)
 check "the printed link controls the lab" quietly http --header "Authorization: Bearer ${first#*token=}" \
@@ -62,11 +78,17 @@ for node in 1 2 3; do
 done
 check "but not without the password" fails_with 401 rpc 1 getnodeinfo
 check "the nodes mine to the given address" prints $nobody lab exec 3 -- rpc getminingstatus
+quietly lab mine 1 3
+agree
+check "a block costs one line per node, and none from the lab" is_quiet "$(lab exec 1 -- rpc getbestblockhash)"
+containers=$(compose ps -q | sort)
+QUARRY_MINING_ADDRESS=$nobody check "deploy/network finds the running project" prints "$first" deploy/network --no-build
+check "and keeps its containers" test "$(compose ps -q | sort)" = "$containers"
 
 recipe 5 | sed "s/docker compose/${tool[*]}/" > "$scratch/conftest.py"
 recipe 4 > "$scratch/test_partition.py"
 COMPOSE_FILE=$root/deploy/compose.yaml check "the recipe passes in a second project" \
-    prints "1 passed" "$python" -B -m pytest --rootdir "$scratch" "$scratch"
+    prints "1 passed" "$python" -B -m pytest --rootdir "$scratch" "$scratch/test_partition.py"
 
 id=$(compose ps -q node | tail -n 1)
 docker network disconnect "${COMPOSE_PROJECT_NAME}_default" "$id"
