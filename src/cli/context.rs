@@ -13,7 +13,7 @@ use quarry_lab::Lab;
 use quarry_node::node::{
     self, ChainChoiceError, DataDir, Ephemeral, NetworkDir, NodeSettings, shell_word,
 };
-use quarry_node::wallet::wallet_file;
+use quarry_node::wallet::{meant_name, wallet_file};
 use tracing_subscriber::fmt::writer::{BoxMakeWriter, MakeWriterExt, OptionalWriter};
 
 use super::args::{GlobalArgs, UpArgs, check_utf8};
@@ -71,7 +71,8 @@ impl Context {
         } else {
             selected.in_use_for(&spec)
         };
-        let wallet = global.wallet.clone();
+        let typed = global.wallet.as_deref();
+        let wallet = typed.map(|name| meant_name(datadir.path(), name).to_owned());
         let name = wallet.as_deref().unwrap_or_default();
         let wallet_file = wallet_file(datadir.path(), name).or_bad("--wallet")?;
         Ok(Self {

@@ -2,6 +2,7 @@
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
+use quarry_core::util::input;
 use quarry_node::rpc::Client;
 use quarry_node::wallet::{Wallet, WalletError};
 use serde_json::json;
@@ -96,7 +97,7 @@ pub(crate) fn unlock(context: &Context, wallet: &mut Wallet) -> CliResult {
 
 /// Adds to the error of an unlock what is unusual about the passphrase.
 pub(crate) fn with_passphrase_hint(error: CliError, passphrase: &str) -> CliError {
-    let hint = match passphrase {
+    let hint = match input::secret(passphrase) {
         "" => "; the given passphrase is empty",
         text if text.trim() != text => {
             "; the given passphrase starts or ends with white space, which counts"

@@ -3,6 +3,7 @@
 //! A command is selected by its name or a unique prefix. The most common commands also have their
 //! first letter as an alias, which takes priority over prefixes: `s` is `send`, not `status`.
 
+mod blanks;
 pub(crate) mod class;
 mod examples;
 mod help;
@@ -72,7 +73,8 @@ impl Args {
         let command = normalise::values(Self::command());
         let command = help::grouped(help::with_fixed_usage(command));
         let mut command = suggestions::add_hidden_heal(command);
-        let arguments = normalise::core_spellings(arguments.into_iter().collect());
+        let typed: Vec<OsString> = arguments.into_iter().collect();
+        let arguments = normalise::core_spellings(blanks::trimmed(&typed));
         let arguments = normalise::without_network_up(arguments, &command);
         if arguments.len() == 1 || arguments.iter().any(|word| word == "-h") {
             command = short_help::apply(command);
@@ -93,8 +95,9 @@ impl Args {
             return Err(error);
         }
         let warnings = ignored::warnings(&command, &matches);
-        let args =
+        let mut args =
             Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
+        blanks::restore(&mut args, &typed);
         Ok(Self { warnings, ..args })
     }
 }

@@ -7,6 +7,7 @@ use std::env;
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::BlockHash;
+use quarry_core::util::input;
 use quarry_node::node::OfflineWallets;
 use quarry_node::rpc::results::GetMiningStatus;
 use serde_json::json;
@@ -96,6 +97,7 @@ fn mining_address(context: &Context, backend: &Backend) -> Option<String> {
     // Only `up` parses this variable.
     let variable = env::var("QUARRY_MINING_ADDRESS")
         .ok()
+        .map(|it| input::address(&it))
         .filter(|it| !it.is_empty());
     let configured = variable.or_else(|| context.settings.mining_address.clone());
     miner.and_then(|it| it.address).or(configured)

@@ -66,8 +66,15 @@ impl PassphraseSource {
             .is_some_and(|file| names.contains(&file))
     }
 
-    /// Returns the passphrase from the file or the environment, without prompting.
+    /// Returns the passphrase for a new wallet from the file or the environment, without prompting.
     pub(crate) fn given(&self) -> CliResult<Option<Secret>> {
+        // An empty variable from a Windows file still has its carriage return.
+        let is_set = |text: &Secret| self.file.is_some() || !input::secret(text).is_empty();
+        Ok(self.read()?.filter(is_set))
+    }
+
+    /// The wallet gets the text with its line end, because older releases encrypted with that.
+    fn read(&self) -> CliResult<Option<Secret>> {
         let Some(path) = &self.file else {
             return variable(VARIABLE);
         };
@@ -79,7 +86,7 @@ impl PassphraseSource {
 
     /// Returns the passphrase of an existing wallet, prompting for it if necessary.
     pub(crate) fn existing(&self) -> CliResult<Secret> {
-        if let Some(given) = self.given()? {
+        if let Some(given) = self.read()? {
             return Ok(given);
         }
         if !io::stdin().is_terminal() {
@@ -150,7 +157,7 @@ pub(crate) fn rpc_password(file: Option<&Path>, user: &str) -> CliResult<Secret>
     if let Some(path) = file {
         return first_line(path, "password");
     }
-    if let Some(given) = variable(PASSWORD_VARIABLE)? {
+    if let Some(given) = variable(PASSWORD_VARIABLE)?.filter(|it| !input::secret(it).is_empty()) {
         return Ok(given);
     }
     if !io::stdin().is_terminal() {

@@ -1,6 +1,5 @@
-//! Normalisation of what users type, paste and save, for flags, variables, files and search boxes.
-//!
-//! RPC parameters do not pass through here: they are as strict as in Bitcoin Core.
+//! Normalisation of what users type, paste and save, for flags, variables, files, search boxes, and
+//! the RPC parameters that name or unlock something.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -44,17 +43,27 @@ fn is_blank(c: char) -> bool {
     c.is_whitespace() || is_invisible(c)
 }
 
-/// Removes the white space, invisible characters and quotation marks around a value.
+/// Removes the white space and the invisible characters around a name.
+pub fn trim(text: &str) -> &str {
+    text.trim_matches(is_blank)
+}
+
+/// Removes the byte order mark and the line end around a passphrase, in which blanks count.
+pub fn secret(text: &str) -> &str {
+    text.trim_start_matches(BOM).trim_end_matches(['\r', '\n'])
+}
+
+/// Like [`trim`], and also removes a pair of quotation marks.
 pub fn clean(text: &str) -> &str {
     // A shortcut for the plain cells of a large file.
     let ends = [text.as_bytes().first(), text.as_bytes().last()];
     if ends.into_iter().flatten().all(u8::is_ascii_alphanumeric) {
         return text;
     }
-    let text = text.trim_matches(is_blank);
+    let text = trim(text);
     let mut pairs = QUOTES.iter();
     let inner = pairs.find_map(|(open, close)| text.strip_prefix(*open)?.strip_suffix(*close));
-    inner.map_or(text, |inner| inner.trim_matches(is_blank))
+    inner.map_or(text, trim)
 }
 
 /// Extracts the address from pasted text, which may be quoted, broken by white space or a BIP21
@@ -189,6 +198,22 @@ fn shorten(text: &str, max_chars: usize) -> String {
     }
 }
 
+/// Puts a name in quotation marks, on one line. Unlike `{:?}`, this keeps combining marks readable.
+pub fn quoted(text: &str) -> String {
+    let mut quoted = String::from('"');
+    for c in text.chars() {
+        if c.is_control()
+            || is_direction_mark(c)
+            || matches!(c, '"' | '\\' | BOM | '\u{2028}' | '\u{2029}')
+        {
+            quoted.extend(c.escape_default());
+        } else {
+            quoted.push(c);
+        }
+    }
+    quoted + "\""
+}
+
 /// Makes text safe to print on a terminal: control characters other than newline and tab, and
 /// characters that reorder text, become escapes such as `\u{1b}`. Escaping twice changes nothing.
 pub fn escape_controls(text: &str) -> String {
@@ -206,6 +231,12 @@ pub fn escape_controls(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn quoted_text_keeps_its_script_and_escapes_its_controls() {
+        assert_eq!(quoted("क्रम น้ำ"), "\"क्रम น้ำ\"");
+        assert_eq!(quoted("a\"\r\n\u{202e}"), r#""a\"\r\n\u{202e}""#);
+    }
 
     const ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 

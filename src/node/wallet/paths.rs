@@ -6,6 +6,8 @@
 
 use std::path::{Path, PathBuf};
 
+use quarry_core::util::input;
+
 use super::persist::format::has_wallet_format;
 
 /// File name of the default wallet.
@@ -41,6 +43,15 @@ pub fn wallet_file(data_dir: &Path, name: &str) -> Result<PathBuf, WalletNameErr
         }
         _ => Err(WalletNameError),
     }
+}
+
+/// Returns the name that a user means by `typed`. Older releases kept the blanks at the end of a name,
+/// so those count if such a wallet exists.
+pub fn meant_name<'a>(data_dir: &Path, typed: &'a str) -> &'a str {
+    let exists = |name: &&str| wallet_file(data_dir, name).is_ok_and(|path| path.exists());
+    let trimmed = input::trim(typed);
+    let with_blanks = Some(input::secret(typed)).filter(|name| *name != trimmed);
+    with_blanks.filter(exists).unwrap_or(trimmed)
 }
 
 /// Returns the directory of the named wallets.

@@ -133,6 +133,11 @@ impl WalletService {
         &self.inner.data_dir
     }
 
+    /// Returns the name that a client means by `typed`.
+    pub(crate) fn meant_name<'a>(&self, typed: &'a str) -> &'a str {
+        wallet::meant_name(&self.inner.data_dir, typed)
+    }
+
     /// Returns the first answer that `query` gets from a wallet with `address`. Wallets that fail or are
     /// busy with a rescan are skipped. Blocking.
     pub(crate) fn find_in_stores<T>(

@@ -6,6 +6,7 @@ use std::ops::{Deref, RangeInclusive};
 
 use quarry_core::util::format;
 use quarry_core::util::input::is_direction_mark;
+use quarry_core::util::input::quoted;
 
 use super::config::{LabConfig, MAX_LISTED_NODES, NodeGroup};
 use super::values::{MAX_NAME_LENGTH, NodeRef};
@@ -60,7 +61,10 @@ pub fn check_name(name: &str) -> Result<(), LabError> {
         return Ok(());
     };
     let name: String = name.chars().take(2 * MAX_STUDENT_NAME_LENGTH).collect();
-    Err(LabError::invalid(format!("node name {name:?} {fault}")))
+    Err(LabError::invalid(format!(
+        "node name {} {fault}",
+        quoted(name)
+    )))
 }
 
 /// The names of a lab's nodes and groups, which are valid and all different. As a slice, it has the
@@ -102,7 +106,8 @@ impl NodeNames {
         check_name(name)?;
         let Entry::Vacant(entry) = self.index.entry(name.to_ascii_lowercase()) else {
             return Err(LabError::invalid(format!(
-                "node name {name:?} is used twice"
+                "node name {} is used twice",
+                quoted(name)
             )));
         };
         entry.insert(nodes);

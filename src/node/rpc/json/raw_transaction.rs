@@ -9,6 +9,7 @@ use quarry_core::primitives::{
     Amount, Decode, Encode, OutPoint, PubkeyHash, Reader, SEQUENCE_FINAL, Script, Transaction,
     TxIn, TxOut, Txid,
 };
+use quarry_core::util::input::trim;
 use serde_json::{Map, Value};
 
 use crate::rpc::error::{RpcError, code};
@@ -210,7 +211,7 @@ fn outputs(value: Option<&Value>, address_version: u8) -> Result<Vec<TxOut>, Rpc
                     "Invalid parameter, data outputs are not supported on this chain",
                 ));
             }
-            let to = Address::parse(name, address_version)
+            let to = Address::parse(trim(name), address_version)
                 .map_err(|error| RpcError::invalid_address(name, &error))?
                 .pubkey_hash();
             if !seen.insert(to) {

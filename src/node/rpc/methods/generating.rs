@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
+use quarry_core::util::input::trim;
 use serde_json::json;
 
 use crate::chain::PreparedBlock;
@@ -154,7 +155,7 @@ pub(super) fn dating(context: &RpcContext) -> Dating {
 fn generateblock(call: &Call<'_>) -> RpcResult {
     let (text, spec) = (call.args.required_text("output")?, call.context.spec());
     let payout = match (
-        Address::parse(text, spec.address_version),
+        Address::parse(trim(text), spec.address_version),
         Descriptor::parse(text, spec),
     ) {
         (Ok(address), _) => address.pubkey_hash(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quarry_core::keys::{Address, SecretKey};
 use quarry_core::primitives::{Amount, COIN, PubkeyHash, Txid};
+use quarry_core::util::input::trim;
 use serde_json::{Map, Value, json};
 
 use super::generating::dating;
@@ -170,7 +171,7 @@ fn settings(call: &Call<'_>, miner: &MinerHandle) -> Result<AutoMining, RpcError
 }
 
 fn parse_address(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
-    Ok(Address::parse(text, call.context.spec().address_version)?.pubkey_hash())
+    Ok(Address::parse(trim(text), call.context.spec().address_version)?.pubkey_hash())
 }
 
 fn setautomine(call: &Call<'_>) -> RpcResult {

@@ -1,5 +1,6 @@
 //! Methods that save and restore snapshots of the chain, the mempool and the wallets.
 
+use quarry_core::util::input::trim;
 use serde_json::{Value, json};
 
 use crate::chain::SettableClock;
@@ -74,7 +75,7 @@ fn failure(error: SnapshotError) -> RpcError {
 }
 
 fn deletesnapshot(call: &Call<'_>) -> RpcResult {
-    let name = call.args.required_text("name")?;
+    let name = trim(call.args.required_text("name")?);
     snapshots(call).delete(name).map_err(failure)?;
     Ok(Value::Null)
 }
@@ -84,7 +85,7 @@ fn listsnapshots(call: &Call<'_>) -> RpcResult {
 }
 
 fn restoresnapshot(call: &Call<'_>) -> RpcResult {
-    let (name, snapshots) = (call.args.required_text("name")?, snapshots(call));
+    let (name, snapshots) = (trim(call.args.required_text("name")?), snapshots(call));
     let lock = snapshots.lock().map_err(failure)?;
     let (clock, restored_time) = if call.args.boolean("clock").unwrap_or(false) {
         let saved = snapshots.mock_time(name).map_err(failure)?;
@@ -114,7 +115,7 @@ fn mock_time(call: &Call<'_>) -> u64 {
 }
 
 fn savesnapshot(call: &Call<'_>) -> RpcResult {
-    let name = call.args.required_text("name")?;
+    let name = trim(call.args.required_text("name")?);
     let saved = call.context.mempool.save_with_warning_blocking();
     let (_, warning) = saved.map_err(|reason| {
         RpcError::new(

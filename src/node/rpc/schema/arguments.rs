@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, AmountError, BlockHash, PubkeyHash, Txid};
+use quarry_core::util::input::trim;
 use serde_json::{Map, Value};
 
 use super::param::Param;
@@ -265,7 +266,7 @@ impl<'a> Arguments<'a> {
 
     /// A required address with the given Base58 version byte.
     pub(crate) fn required_address(&self, name: &str, version: u8) -> Result<PubkeyHash, RpcError> {
-        Ok(Address::parse(self.required_text(name)?, version)?.pubkey_hash())
+        Ok(Address::parse(trim(self.required_text(name)?), version)?.pubkey_hash())
     }
 
     /// A required hex string, decoded. `failure` prefixes the error message.
@@ -415,7 +416,7 @@ pub(crate) const fn type_name(value: &Value) -> &'static str {
 }
 
 fn hash<T: FromStr>(name: &str, text: &str) -> Result<T, RpcError> {
-    text.parse().map_err(|_| {
+    trim(text).parse().map_err(|_| {
         let length = text.chars().count();
         let text = truncated(text);
         RpcError::invalid_parameter(if length == 64 {

@@ -266,7 +266,7 @@ async fn run(server: &Server, wallet: Option<String>, permit: Permit, body: Byte
         let scope = RequestScope {
             context: &context,
             node: &node,
-            wallet: wallet.as_deref(),
+            wallet: wallet.as_deref().map(|it| context.wallet.meant_name(it)),
             cancelled: &cancelled,
             runtime: &runtime,
             permit,

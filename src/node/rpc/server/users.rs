@@ -9,6 +9,7 @@ use std::str::FromStr;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use hmac::{Hmac, KeyInit, Mac};
+use quarry_core::util::input;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
@@ -70,7 +71,9 @@ impl RpcUser {
             return Err(NewUserError::Name);
         }
         let salt = hex::encode(random::<SALT_LEN>()?.as_slice());
-        let hash = hasher(&salt, password.as_bytes()).finalize().into_bytes();
+        let hash = hasher(&salt, input::secret(password).as_bytes())
+            .finalize()
+            .into_bytes();
         Ok(Self {
             name: name.to_owned(),
             hash: hash.into(),
@@ -84,10 +87,13 @@ impl RpcUser {
             return false;
         };
         let (name, password) = (&given[..at], &given[at + 1..]);
-        name == self.name.as_bytes()
-            && hasher(&self.salt, password)
+        let matches = |password| {
+            hasher(&self.salt, password)
                 .verify_slice(&self.hash)
                 .is_ok()
+        };
+        let visible = str::from_utf8(password).map(|it| input::secret(it).as_bytes());
+        name == self.name.as_bytes() && (matches(password) || visible.is_ok_and(matches))
     }
 }
 
@@ -153,6 +159,12 @@ pub(crate) fn basic_credentials(header: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn line_end_is_not_part_of_a_password_but_a_blank_is() {
+        let user = RpcUser::with_password("a", "p\r").unwrap();
+        assert!(user.accepts(b"a:p") && user.accepts(b"a:p\r\n") && !user.accepts(b"a:p "));
+    }
 
     #[test]
     fn externally_generated_rpcauth_is_accepted() {

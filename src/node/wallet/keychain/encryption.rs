@@ -7,12 +7,13 @@
 //! cannot exhaust the machine. Every encryption uses a fresh salt and nonce.
 
 use std::borrow::Cow;
+use std::iter;
 
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use bip39::Mnemonic;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{Key, XChaCha20Poly1305, XNonce};
-use quarry_core::util::input::BOM;
+use quarry_core::util::input::{self, BOM};
 use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, Zeroizing};
 
@@ -168,18 +169,17 @@ impl EncryptedSecret {
         passphrase: &str,
         header: &H,
     ) -> Result<Zeroizing<Vec<u8>>, WalletError> {
-        match self.decrypt_exactly(passphrase, header) {
-            // Release 0.1.0 took the byte order mark of a passphrase file for part of the
-            // passphrase. The owner of such a wallet does not know that, and cannot type the mark.
-            Err(WalletError::WrongPassphrase) => {
-                let mut marked =
-                    Zeroizing::new(String::with_capacity(passphrase.len() + BOM.len_utf8()));
-                marked.push(BOM);
-                marked.push_str(passphrase);
-                self.decrypt_exactly(&marked, header)
-            }
-            other => other,
-        }
+        // Older releases took a byte order mark or a line end for part of the passphrase. The owner
+        // of such a wallet does not know that, and cannot type it.
+        let (visible, mark) = (input::secret(passphrase), BOM.to_string());
+        let others = [["", ""], ["", "\r"], ["", "\n"], ["", "\r\n"], [&mark, ""]];
+        let others = others.map(|[start, end]| Zeroizing::new([start, visible, end].concat()));
+        let others = others.iter().map(|it| it.as_str());
+        iter::once(passphrase)
+            .chain(others.filter(|it| *it != passphrase))
+            .map(|it| self.decrypt_exactly(it, header))
+            .find(|result| !matches!(result, Err(WalletError::WrongPassphrase)))
+            .unwrap_or(Err(WalletError::WrongPassphrase))
     }
 
     fn decrypt_exactly<H: Serialize>(
@@ -448,11 +448,14 @@ mod tests {
     }
 
     #[test]
-    fn secret_encrypted_with_a_byte_order_mark_opens_without_it() {
-        let encrypted =
-            EncryptedSecret::encrypt(&[1; 16], "\u{feff}p", CHEAP, &0).expect("encrypt");
-        assert!(encrypted.decrypt("p", &0).is_ok() && encrypted.decrypt("\u{feff}p", &0).is_ok());
-        assert!(encrypted.decrypt("q", &0).is_err());
+    fn secret_encrypted_with_a_byte_order_mark_or_a_line_end_opens_with_and_without_it() {
+        for stored in ["p", "\u{feff}p", "p\r", "p\n", "p\r\n"] {
+            let encrypted = EncryptedSecret::encrypt(&[1; 16], stored, CHEAP, &0).expect("encrypt");
+            for given in ["p", "\u{feff}p\r\n", stored] {
+                assert!(encrypted.decrypt(given, &0).is_ok(), "{stored:?} {given:?}");
+            }
+            assert!(encrypted.decrypt("q", &0).is_err() && encrypted.decrypt("p ", &0).is_err());
+        }
     }
 
     #[test]

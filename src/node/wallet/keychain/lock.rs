@@ -6,6 +6,7 @@ use std::path::Path;
 
 use quarry_core::keys::SecretKey;
 use quarry_core::primitives::{PubkeyHash, sha256};
+use quarry_core::util::input;
 use zeroize::Zeroizing;
 
 use super::account::AddressRecord;
@@ -117,7 +118,7 @@ pub(crate) fn put_secret(
     passphrase: Option<&str>,
     kdf: KdfParams,
 ) -> Result<(), WalletError> {
-    match passphrase {
+    match passphrase.map(input::secret) {
         None => {
             file.phrase = Some(SecretText(entropy.phrase()));
             file.encryption = None;

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use quarry_core::primitives::{Amount, ChainId, Txid};
+use quarry_core::util::input::trim;
 use serde::{Deserialize, Serialize};
 
 /// An idempotency key, with the request that first used it and that request's receipt.
@@ -22,7 +23,8 @@ pub(crate) struct PaymentId {
 pub(crate) struct PaymentIds {
     /// In the order of their use. A rejected payment leaves a gap.
     records: Vec<Option<PaymentId>>,
-    by_id: HashMap<(ChainId, String), usize>,
+    /// By the trimmed key. Release 0.5.0 stored keys as they were typed, so several may share one.
+    by_id: HashMap<(ChainId, String), Vec<usize>>,
     by_txid: HashMap<(ChainId, Txid), usize>,
 }
 
@@ -31,8 +33,11 @@ impl PaymentIds {
         self.records.iter().flatten()
     }
 
+    /// Finds a key, whatever blanks surround it or the stored one. An exact match comes first.
     pub(crate) fn get(&self, chain: ChainId, id: &str) -> Option<&PaymentId> {
-        self.records[*self.by_id.get(&(chain, id.to_owned()))?].as_ref()
+        let positions = self.by_id.get(&(chain, trim(id).to_owned()))?;
+        let found = positions.iter().filter_map(|at| self.records[*at].as_ref());
+        found.min_by_key(|record| record.id != id)
     }
 
     /// Returns the latest key with which one of `txids` was sent.
@@ -49,8 +54,8 @@ impl PaymentIds {
 
     pub(super) fn insert(&mut self, record: PaymentId) {
         let position = self.records.len();
-        self.by_id
-            .insert((record.chain, record.id.clone()), position);
+        let key = (record.chain, trim(&record.id).to_owned());
+        self.by_id.entry(key).or_default().push(position);
         self.by_txid.insert((record.chain, record.txid), position);
         self.records.push(Some(record));
     }
@@ -59,5 +64,31 @@ impl PaymentIds {
         if let Some(position) = self.by_txid.remove(&(chain, txid)) {
             self.records[position] = None;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::consensus::ChainSpec;
+
+    use super::*;
+
+    #[test]
+    fn key_that_was_stored_with_blanks_matches_and_keeps_its_own_payment() {
+        let (chain, mut ids) = (ChainSpec::regtest().chain_id(), PaymentIds::default());
+        for (number, id) in (1..).zip(["\u{feff}a\r", "b\r", "b"]) {
+            ids.insert(PaymentId {
+                chain,
+                id: id.to_owned(),
+                request: String::new(),
+                txid: Txid::from_bytes([number; 32]),
+                fee: Amount::ZERO,
+                change: Amount::ZERO,
+            });
+        }
+        let found =
+            ["a", "a\n", "b\r", "b"].map(|id| ids.get(chain, id).unwrap().txid.as_bytes()[0]);
+        assert_eq!(found, [1, 1, 2, 3]);
+        assert!(ids.get(chain, "c").is_none());
     }
 }

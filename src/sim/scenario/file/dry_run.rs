@@ -25,6 +25,7 @@ use crate::scenario::attacker::Role;
 use crate::scenario::condition::{Condition, Metric, Need};
 use crate::scenario::task::{Task, describe_goal};
 use crate::scenario::timeline::{Caption, End, Step, Timeline};
+use quarry_core::util::input::quoted;
 
 /// Maximum blocks of one `mine` step.
 const MAX_MINED: u32 = 1_000;
@@ -291,7 +292,12 @@ impl DryRun<'_> {
 
     /// The sender of the earlier payment that has this label.
     fn sender(&self, label: &str, cursor: Cursor<'_>) -> Parsed<usize> {
-        let unknown = || cursor.invalid(format!("no earlier payment has the label {label:?}"));
+        let unknown = || {
+            cursor.invalid(format!(
+                "no earlier payment has the label {}",
+                quoted(label)
+            ))
+        };
         self.labels.get(label).copied().ok_or_else(unknown)
     }
 
@@ -412,7 +418,10 @@ impl DryRun<'_> {
             let cursor = step.at("label");
             check_label(label).map_err(|error| cursor.invalid(error))?;
             if self.labels.insert(label.clone(), from).is_some() {
-                return Err(cursor.invalid(format!("an earlier payment has the label {label:?}")));
+                return Err(cursor.invalid(format!(
+                    "an earlier payment has the label {}",
+                    quoted(label)
+                )));
             }
         }
         self.running(&payment.to, step.at("to"))?;

@@ -1,5 +1,6 @@
 //! Manual peers, disconnection and bans.
 
+use quarry_core::util::input::trim;
 use serde_json::{Value, json};
 
 use crate::network::{BanTarget, canonical_peer_address};
@@ -120,7 +121,7 @@ pub(crate) static METHODS: &[Method] = &[
 ];
 
 fn addnode(call: &Call<'_>) -> RpcResult {
-    let node = call.args.required_text("node")?;
+    let node = trim(call.args.required_text("node")?);
     let network = network(call)?;
     match call.args.required_text("command")? {
         "add" => {
@@ -154,7 +155,11 @@ fn disconnectnode(call: &Call<'_>) -> RpcResult {
     let network = network(call)?;
     let number: Option<u64> = call.args.integer("nodeid")?;
     // Bitcoin Core accepts an empty address together with a node ID.
-    let address = call.args.text("address").filter(|text| !text.is_empty());
+    let address = call
+        .args
+        .text("address")
+        .map(trim)
+        .filter(|text| !text.is_empty());
     let found = match (address, number) {
         (Some(address), None) => call.runtime.block_on(network.disconnect(address)),
         (None, Some(number)) => call.runtime.block_on(network.disconnect_number(number)),
@@ -172,7 +177,7 @@ fn disconnectnode(call: &Call<'_>) -> RpcResult {
 
 fn getaddednodeinfo(call: &Call<'_>) -> RpcResult {
     let mut added = call.runtime.block_on(network(call)?.added_peers());
-    if let Some(node) = call.args.text("node") {
+    if let Some(node) = call.args.text("node").map(trim) {
         let node = canonical_peer_address(node);
         added.retain(|peer| Some(&peer.address) == node.as_ref());
         if added.is_empty() {
@@ -208,7 +213,7 @@ fn listbanned(call: &Call<'_>) -> RpcResult {
 fn setban(call: &Call<'_>) -> RpcResult {
     let network = network(call)?;
     let invalid = |message: String| RpcError::new(code::CLIENT_INVALID_IP_OR_SUBNET, message);
-    let text = call.args.required_text("subnet")?;
+    let text = trim(call.args.required_text("subnet")?);
     let target: BanTarget = text.parse().map_err(|_| invalid(no_ban_target(text)))?;
     match call.args.required_text("command")? {
         "add" => {

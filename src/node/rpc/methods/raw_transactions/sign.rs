@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use quarry_core::keys::{SecretKey, SighashCache, signed_script};
 use quarry_core::primitives::{Amount, Coin, Encode, OutPoint, PubkeyHash, Script, Transaction};
+use quarry_core::util::input::trim;
 use serde_json::{Value, json};
 
 use crate::rpc::error::{RpcError, code};
@@ -41,7 +42,7 @@ pub(crate) const SIGNRAWTRANSACTIONWITHKEY: Method = Method {
 };
 
 pub(crate) fn key_of(call: &Call<'_>, text: &str) -> Result<SecretKey, RpcError> {
-    SecretKey::from_wif(text, call.context.spec().wif_version).map_err(|error| {
+    SecretKey::from_wif(trim(text), call.context.spec().wif_version).map_err(|error| {
         let message = format!("Invalid private key: {error}");
         RpcError::new(code::INVALID_ADDRESS_OR_KEY, message)
     })

@@ -3,6 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quarry_core::keys::{Address, SecretKey, message_signer, sign_message};
+use quarry_core::util::input::trim;
 use serde_json::{Value, json};
 
 use crate::rpc::error::{RpcError, code};
@@ -45,7 +46,7 @@ fn signmessagewithprivkey(call: &Call<'_>) -> RpcResult {
 fn verifymessage(call: &Call<'_>) -> RpcResult {
     let text = call.args.required_text("address")?;
     let version = call.context.spec().address_version;
-    let hash = Address::parse(text, version)?.pubkey_hash();
+    let hash = Address::parse(trim(text), version)?.pubkey_hash();
     let signature = STANDARD.decode(call.args.required_text("signature")?);
     let malformed = || RpcError::new(code::TYPE_ERROR, "Malformed base64 encoding");
     let signature = signature.map_err(|_| malformed())?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, PubkeyHash, Script};
+use quarry_core::util::input::trim;
 use serde_json::{Map, Value, json};
 
 use super::descriptors::put_descriptor;
@@ -306,7 +307,7 @@ fn getaddressesbylabel(call: &Call<'_>) -> RpcResult {
     let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
     let found: Map<String, Value> = labelled
         .into_iter()
-        .filter(|(_, (label, _))| label == wanted)
+        .filter(|(_, (label, _))| trim(label) == trim(wanted))
         .map(|(hash, (_, is_own))| {
             let fields = json!({ "purpose": purpose(is_own) });
             (call.context.address(hash), fields)
@@ -343,7 +344,7 @@ pub(crate) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>,
         let text = value
             .as_str()
             .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "addresses must be strings"))?;
-        let address = Address::parse(text, version);
+        let address = Address::parse(trim(text), version);
         address
             .map(|address| address.pubkey_hash())
             .map_err(|error| RpcError::invalid_address(text, &error))
@@ -374,7 +375,7 @@ pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcE
             "data outputs are not supported on this chain",
         ));
     }
-    let address = Address::parse(text, call.context.spec().address_version);
+    let address = Address::parse(trim(text), call.context.spec().address_version);
     address
         .map(|address| address.pubkey_hash())
         .map_err(|error| RpcError::invalid_address(text, &error))

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use quarry_core::util::input;
 use serde_json::{Map, Value, json};
 
 use crate::rpc::error::{RpcError, code};
@@ -155,13 +156,18 @@ pub(crate) const RESTOREWALLET: Method = Method {
         .with_example(r#""/backups/wallet.json""#),
         LOAD_ON_STARTUP,
     ],
-    description: "Restores and loads a wallet from a backup.",
-    result: "{\"name\": \"str\"} (object)",
+    description: "Restores and loads a wallet from a backup. It lacks the payment IDs that were used after the backup.",
+    result: "{\"name\": \"str\", \"warnings\"?: [\"str\", ...]} (object)",
     run: restorewallet,
 };
 
+fn wallet_name<'a>(call: &'a Call<'_>, parameter: &str) -> Result<&'a str, RpcError> {
+    let typed = call.args.required_text(parameter)?;
+    Ok(call.context.wallet.meant_name(typed))
+}
+
 fn createwallet(call: &Call<'_>) -> RpcResult {
-    let name = call.args.required_text("wallet_name")?;
+    let name = wallet_name(call, "wallet_name")?;
     if call.args.boolean("descriptors") == Some(false) {
         return Err(RpcError::new(
             code::WALLET_ERROR,
@@ -263,7 +269,7 @@ fn update_startup_list(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
 }
 
 fn loadwallet(call: &Call<'_>) -> RpcResult {
-    let name = call.args.required_text("filename")?;
+    let name = wallet_name(call, "filename")?;
     check_startup(call, name)?;
     let loaded = call.context.wallet.load_from_disk(name)?;
     update_startup_list(call, name)?;
@@ -271,7 +277,7 @@ fn loadwallet(call: &Call<'_>) -> RpcResult {
 }
 
 fn unloadwallet(call: &Call<'_>) -> RpcResult {
-    let name = match (call.args.text("wallet_name"), call.wallet) {
+    let name = match (wallet_name(call, "wallet_name").ok(), call.wallet) {
         (Some(name), Some(path)) if name != path => {
             return Err(RpcError::invalid_parameter(
                 "The RPC endpoint wallet and the wallet name parameter specify different wallets",
@@ -354,7 +360,8 @@ fn getwalletinfo(call: &Call<'_>) -> RpcResult {
 
 /// Requires an absolute path, because the node's working directory differs from the client's.
 fn absolute(text: &str) -> Result<&Path, RpcError> {
-    let path = Path::new(text);
+    let path = Some(Path::new(text)).filter(|path| path.exists());
+    let path = path.unwrap_or_else(|| Path::new(input::trim(text)));
     if path.is_absolute() {
         Ok(path)
     } else {
@@ -376,7 +383,7 @@ fn backupwallet(call: &Call<'_>) -> RpcResult {
 }
 
 fn restorewallet(call: &Call<'_>) -> RpcResult {
-    let name = call.args.required_text("wallet_name")?;
+    let name = wallet_name(call, "wallet_name")?;
     let copy = absolute(call.args.required_text("backup_file")?)?;
     let path = call.context.wallet.path_of(name)?;
     if !copy.exists() {
@@ -392,9 +399,17 @@ fn restorewallet(call: &Call<'_>) -> RpcResult {
     }
     let mut wallet = Wallet::restore_file(path, copy)?;
     begin_addresses(call, &mut wallet)?;
+    let has_ids = wallet.payment_ids().iter().next().is_some();
     let loaded = call.context.wallet.load(name, wallet)?;
     update_startup_list(call, name)?;
-    Ok(json!({ "name": loaded.name() }))
+    let mut response = json!({ "name": loaded.name() });
+    if has_ids {
+        response["warnings"] = json!([
+            "A backup lacks the payment IDs that were used after it was made. Repeating such an \
+             order pays again."
+        ]);
+    }
+    Ok(response)
 }
 
 fn keypoolrefill(call: &Call<'_>) -> RpcResult {

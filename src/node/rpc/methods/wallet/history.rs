@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 
 use quarry_core::primitives::{ChainId, Encode, PubkeyHash, SEQUENCE_FINAL, Transaction};
+use quarry_core::util::input::trim;
 use serde_json::{Map, Value, json};
 
 use super::options::INCLUDE_WATCHONLY;
@@ -126,7 +127,7 @@ impl<'a, 'w> View<'a, 'w> {
             chain: call.context.spec().chain_id(),
             include_change: false,
             include_conflicted: false,
-            label: label.filter(|label| *label != ANY_LABEL),
+            label: label.map(trim).filter(|label| *label != ANY_LABEL),
             descriptors: RefCell::default(),
         }
     }
@@ -183,7 +184,7 @@ impl<'a, 'w> View<'a, 'w> {
         for payee in rendered.into_iter().filter(|_| is_viable) {
             if self
                 .label
-                .is_some_and(|wanted| self.label_of(payee) != Some(wanted))
+                .is_some_and(|wanted| self.label_of(payee).map(trim) != Some(wanted))
             {
                 continue;
             }

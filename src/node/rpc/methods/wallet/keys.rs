@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quarry_core::keys::{PublicKey, SecretKey};
+use quarry_core::util::input::trim;
 use serde_json::{Value, json};
 
 use super::addresses::address_of;
@@ -228,10 +229,11 @@ fn dumpprivkey(call: &Call<'_>) -> RpcResult {
 
 fn importprivkey(call: &Call<'_>) -> RpcResult {
     let text = call.args.required_text("privkey")?;
-    let key = SecretKey::from_wif(text, call.context.spec().wif_version).map_err(|error| {
-        let message = format!("Invalid private key encoding: {error}");
-        RpcError::new(code::INVALID_ADDRESS_OR_KEY, message)
-    })?;
+    let key =
+        SecretKey::from_wif(trim(text), call.context.spec().wif_version).map_err(|error| {
+            let message = format!("Invalid private key encoding: {error}");
+            RpcError::new(code::INVALID_ADDRESS_OR_KEY, message)
+        })?;
     import_one(call, Descriptor::of_secret(key))
 }
 

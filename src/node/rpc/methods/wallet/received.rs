@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, PubkeyHash};
+use quarry_core::util::input::trim;
 use serde_json::{Value, json};
 
 use super::addresses::address_of;
@@ -122,7 +123,9 @@ fn getreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
         let labelled = labelled(open.wallet, coin_type);
-        let mut with_label = labelled.iter().filter(|(_, (label, _))| label == wanted);
+        let mut with_label = labelled
+            .iter()
+            .filter(|(_, (label, _))| trim(label) == trim(wanted));
         let all = received(
             call,
             open,
@@ -146,7 +149,7 @@ fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult {
     let filter = call.args.text("address_filter");
     let filter = match filter.filter(|text| !text.is_empty()) {
         Some(text) => {
-            let address = Address::parse(text, spec.address_version).map_err(|error| {
+            let address = Address::parse(trim(text), spec.address_version).map_err(|error| {
                 let message = format!("address_filter parameter was invalid: {error}");
                 RpcError::new(code::WALLET_ERROR, message)
             })?;
