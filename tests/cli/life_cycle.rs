@@ -72,7 +72,7 @@ fn wallet_is_right_after_a_reset_and_after_a_peer_has_brought_the_chain_back() {
     assert!(keys() == keys_before && datadir.file("regtest/db/notes.txt").exists());
     assert_eq!(datadir.json(&["--chain", "dev", "status"])["height"], 1);
     assert_eq!(balance_and_state(&datadir), json!([0, "dropped"]));
-    run(&datadir, &order).fails(1, &["is dropped"]);
+    run(&datadir, &order).fails(1, &["is dropped", "may still arrive"]);
     // These blocks have the same rewards as the deleted ones.
     run(&datadir, "mine 110").ok();
     assert_eq!(balance_and_state(&datadir), json!([110 * 50, "dropped"]));
@@ -172,4 +172,67 @@ fn replica_forgets_the_addresses_of_its_last_run() {
     replica.set("QUARRY_REPLICA", "1");
     let _node = replica.up(&[]);
     assert_eq!(known(&replica), json!([]));
+}
+
+#[test]
+fn reset_starts_over_on_a_network_that_has_never_had_a_peer() {
+    let datadir = regtest();
+    let order = format!("send --to {NOBODY} --amount 7 --id 1");
+    run(&datadir, "--chain dev mine 1").ok();
+    let script = || {
+        run(&datadir, "mine 101").ok();
+        let sent = datadir.json(&order.split(' ').collect::<Vec<_>>());
+        let history = datadir.json(&["wallet", "history"]);
+        let payments = history["payments"].as_array().unwrap().len();
+        let result = json!([
+            sent["warnings"],
+            payments,
+            history["rewards"],
+            datadir.balance(NOBODY)
+        ]);
+        assert!(
+            run(&datadir, "reset --yes")
+                .ok()
+                .contains("forget its payments and their IDs")
+        );
+        result
+    };
+    let first = script();
+    assert_eq!(first[3], "7");
+    assert_eq!([script(), script()], [first.clone(), first]);
+    assert_eq!(
+        datadir.json(&["--chain", "dev", "wallet", "history"])["rewards"]["count"],
+        1
+    );
+}
+
+#[test]
+fn restore_drops_later_ids_until_the_network_or_the_wallet_has_had_a_peer() {
+    let (datadir, other, moved) = (regtest(), regtest(), regtest());
+    let order = format!("send --to {NOBODY} --amount 7 --id 1");
+    for line in ["mine 101", "snapshot save clean", &order] {
+        run(&datadir, line).ok();
+    }
+    let restore = || run(&datadir, "snapshot restore clean").stderr;
+    assert!(restore().contains("drops 1 payment ID"));
+
+    let peer = other.up(&[]);
+    let join = || datadir.up(&["--peer", peer.summary["p2p"].as_str().unwrap()]);
+    let node = join();
+    run(&other, "rpc waitforblockheight 101").ok();
+    let receipt = run(&datadir, &order).ok();
+    run(&datadir, "mine 1").ok();
+    run(&other, "rpc waitforblockheight 102").ok();
+    drop(node);
+    assert!(restore().contains("keeps 1 payment ID"));
+    run(&datadir, &order).fails(1, &["may still arrive"]);
+    let _node = join();
+    assert_eq!(run(&datadir, &order).ok(), receipt);
+
+    let copy = moved.file("wallet.json");
+    datadir
+        .run(&["rpc", "backupwallet", copy.to_str().unwrap()])
+        .ok();
+    run(&moved, "mine 1").ok();
+    assert_eq!(moved.json(&["reset", "--yes"])["ids_kept"], true);
 }

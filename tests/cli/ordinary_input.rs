@@ -131,3 +131,28 @@ fn obfuscated_block_file_is_imported_and_one_of_zeros_is_not() {
         .run(&["import-blocks", name])
         .fails(1, &["only zeros"]);
 }
+
+#[test]
+fn values_from_a_windows_file_mean_what_the_file_shows() {
+    const PAYEE: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_CHAIN", "regtest\r");
+    datadir.set("QUARRY_PASSPHRASE", "\r");
+    datadir.run(&["mine", "1\r"]).ok();
+    datadir.set("QUARRY_PASSPHRASE", "granite 42\r");
+    datadir
+        .run(&["--wallet", "shop\r", "create-wallet", "--encrypt\r"])
+        .ok();
+    datadir.set("QUARRY_PASSPHRASE", "granite 42");
+    datadir.run(&["wallet", "phrase"]).ok();
+    datadir.set("QUARRY_WALLET", "shop");
+    datadir.run(&["mine", "101"]).ok();
+    let send = |id| {
+        datadir
+            .run(&["send", "--to", PAYEE, "--amount", "2", "--id", id])
+            .ok()
+    };
+    assert_eq!(send("क्रम 42\r"), send("क्रम 42"));
+    let history = datadir.run(&["wallet", "history"]).ok();
+    assert_eq!(history.matches("ID \"क्रम 42\"").count(), 1, "{history}");
+}

@@ -1,7 +1,7 @@
 //! The `doctor` command.
 
 use quarry_node::node::{self, DoctorReport, Level, NodeSettings};
-use quarry_node::wallet::wallet_file;
+use quarry_node::wallet::{meant_name, wallet_file};
 use serde_json::{Map, Value, json};
 
 use crate::cli::args::GlobalArgs;
@@ -20,7 +20,10 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let settings = NodeSettings::read(&file).unwrap_or_default();
     let choice = selected_chain(global).or(settings.chain);
     let chosen = selection_flags(global);
-    let wallet = global.wallet.as_deref();
+    let wallet = global
+        .wallet
+        .as_deref()
+        .map(|name| meant_name(datadir.path(), name));
     // An invalid wallet name is a usage error, not a finding.
     wallet_file(datadir.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
     let spinner = progress::spinner("Checking");

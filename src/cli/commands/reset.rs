@@ -9,8 +9,10 @@ use super::default_network::{local_name, require_stopped};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 
-const CONSEQUENCES: &str = "The wallets keep their keys, but abandon their payments on this chain. \
-                            Any peer that has the chain will bring it back.";
+const WITH_PEERS: &str = "The wallets keep their keys and their payment IDs, but abandon their \
+                          payments on this chain. Any peer that has the chain will bring it back.";
+const ALONE: &str = "The wallets keep their keys. This network has never had a peer, so they \
+                     forget its payments and their IDs.";
 
 pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
     require_stopped(context)?;
@@ -20,9 +22,12 @@ pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
         context.datadir.path().display()
     );
     let has_chain = context.network().has_chain();
+    let keeps_ids = context.datadir.reset_keeps_ids(&context.spec);
+    let keeps_ids = !has_chain || keeps_ids.or_fail_to("list the wallets")?;
+    let consequences = if keeps_ids { WITH_PEERS } else { ALONE };
     if has_chain {
         if !is_confirmed {
-            confirm(&chain)?;
+            confirm(&chain, consequences)?;
         }
         context
             .datadir
@@ -30,21 +35,21 @@ pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
             .or_fail_to("reset the chain")?;
     }
     context.out.show(
-        || json!({ "network": context.spec.name, "deleted": has_chain }),
+        || json!({ "network": context.spec.name, "deleted": has_chain, "ids_kept": keeps_ids }),
         || match has_chain {
-            true => format!("Deleted the {chain}.\n{CONSEQUENCES}"),
+            true => format!("Deleted the {chain}.\n{consequences}"),
             false => format!("There is no {chain}."),
         },
     )
 }
 
-fn confirm(chain: &str) -> CliResult {
+fn confirm(chain: &str, consequences: &str) -> CliResult {
     if !io::stdin().is_terminal() {
         return Err(CliError::Usage(format!(
             "cannot prompt without a terminal; to delete the {chain}, add --yes"
         )));
     }
-    let question = format!("Delete the {chain}, with all its coins? [y/N] ");
+    let question = format!("{consequences}\nDelete the {chain}, with all its coins? [y/N] ");
     let mut response = String::new();
     write!(io::stderr(), "{}", escape_controls(&question))
         .and_then(|()| io::stdin().read_line(&mut response))

@@ -113,8 +113,8 @@ fn prepare<'a>(
         check_file(context, from)?;
     }
     let warnings = match keyed_payment(&wallet, args)? {
-        None => download::wait(context, &wallet)?,
-        Some(_) => Vec::new(),
+        Some(first) if !first.state.has_failed() => Vec::new(),
+        _ => download::wait(context, &wallet)?,
     };
     let funds = wallet.balance(from)?;
     Ok((wallet, funds, warnings))
@@ -188,13 +188,18 @@ fn pay(
             .report(json!({ "txid": txid }), &format!("Sent {name}."));
     }
     let earlier = sent.earlier.unwrap_or_default();
-    let repeats = earlier.iter().map(|txid| {
-        format!(
-            "you have made an equal payment before, {txid}; it is neither confirmed nor in the \
+    let mut warnings = Vec::from_iter(match &earlier[..] {
+        [] => None,
+        [only] => Some(format!(
+            "you have made an equal payment before, {only}; it is neither confirmed nor in the \
              mempool, but could still arrive as well"
-        )
+        )),
+        [first, ..] => Some(format!(
+            "you have made {} equal payments before, such as {first}; they are neither confirmed \
+             nor in the mempool, but could still arrive as well",
+            earlier.len()
+        )),
     });
-    let mut warnings: Vec<String> = repeats.collect();
     // A node without peers may meet some at any time.
     let has_forks = |_: &u32| wallet.has_node() || wallet.is_cut_off();
     warnings.extend(sent.shallow_origin.filter(has_forks).map(|height| {
@@ -261,6 +266,18 @@ fn sentence(payment: &PaymentEntry) -> String {
     )
 }
 
+/// Returns the payment's state, unless that is a failure which the node's next blocks may disprove.
+fn known_state(wallet: &WalletClient<'_>, txid: Txid) -> CliResult<Option<PaymentEntry>> {
+    let query = || wallet.query::<PaymentEntry>("getpayment", json!([txid]));
+    let payment = query()?;
+    if !payment.state.has_failed() {
+        return Ok(Some(payment));
+    }
+    // The download may have ended since the first query.
+    let is_partial = wallet.chain()?.sync.is_some_and(|sync| sync.is_partial());
+    (!is_partial).then(query).transpose()
+}
+
 /// Waits until the payment, or its fee bump, has `wanted` confirmations or has failed, or until a signal
 /// arrives. A script would take a failure for a loss, so the wait outlasts a restart of the node.
 fn wait<'a>(
@@ -278,10 +295,16 @@ fn wait<'a>(
         ));
     }
     let (bar, mut is_reachable) = (progress::count("confirmation(s)"), true);
+    let mut was_unknown = false;
     while !interrupts.is_pending() {
         let txid = receipt.txid;
-        match wallet.query::<PaymentEntry>("getpayment", json!([txid])) {
-            Ok(payment) => {
+        match known_state(&wallet, txid) {
+            Ok(None) => {
+                if !std::mem::replace(&mut was_unknown, true) {
+                    bar.suspend(|| out.note("note: waiting until the node has its peers' blocks"));
+                }
+            }
+            Ok(Some(payment)) => {
                 is_reachable = true;
                 bar.set_position(payment.confirmations.into());
                 if let Some(fee) = payment.fee.filter(|_| wallet.has_node()) {

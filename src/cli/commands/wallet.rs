@@ -136,6 +136,9 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     let first = addresses
         .first()
         .map(|owned| context.address_of(owned.hash).to_string());
+    context.out.note(
+        "note: a recovery phrase restores no payment IDs, so an old `send --id` would pay again",
+    );
     context.out.show(
         || json!({ "first_address": first, "used_addresses": found }),
         || {

@@ -94,6 +94,11 @@ impl SyncProgress {
         self.state != SyncStage::Synced
     }
 
+    /// Whether the node is behind by any number of blocks, or has yet to hear from its peers.
+    pub fn is_partial(self) -> bool {
+        self.is_behind() || self.connecting || self.height < self.target
+    }
+
     /// Whether a peer is delivering a chain that is far ahead.
     pub const fn is_syncing(self) -> bool {
         matches!(self.state, SyncStage::Claimed | SyncStage::Downloading)

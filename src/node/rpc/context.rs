@@ -15,9 +15,9 @@ use super::server::active_calls::ActiveCalls;
 use crate::chain::{ChainHandle, ChainReader, Clock, SettableClock};
 use crate::mempool::{MempoolHandle, Pool};
 use crate::miner::{MinerHandle, StratumHandle};
-use crate::network::{NetworkHandle, has_had_peers};
+use crate::network::{NetworkHandle, SyncProgress, has_had_peers};
 use crate::rpc::error::{RpcError, stopped};
-use crate::wallet_service::{WalletContext, WalletService};
+use crate::wallet_service::{Peers, WalletContext, WalletService};
 
 /// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
 pub(crate) const MAX_LONG_POLLS: usize = 8;
@@ -73,6 +73,27 @@ pub struct RpcContext {
     pub set_debug_log: fn(&'static str, bool),
 }
 
+struct NodePeers {
+    network: Option<NetworkHandle>,
+    chain: ChainHandle,
+    database: PathBuf,
+}
+
+impl Peers for NodePeers {
+    fn has_any(&self) -> bool {
+        let network = self.network.as_ref();
+        network.is_some_and(|it| it.status().borrow().peers > 0)
+    }
+
+    fn has_had_any(&self) -> bool {
+        self.has_any() || self.database.parent().is_some_and(has_had_peers)
+    }
+
+    fn is_chain_partial(&self) -> bool {
+        SyncProgress::with(self.network.as_ref(), self.chain.reader()).is_partial()
+    }
+}
+
 impl RpcContext {
     /// Read access to the chain.
     pub(crate) fn reader(&self) -> &ChainReader {
@@ -104,13 +125,11 @@ impl RpcContext {
 
     /// The subset of the services that wallets use.
     pub(crate) fn wallet_context(&self) -> WalletContext {
-        let (network, database) = (self.network.clone(), self.database.clone());
         WalletContext {
-            is_cut_off: Arc::new(move || {
-                let is_alone = network
-                    .as_ref()
-                    .is_none_or(|it| it.status().borrow().peers == 0);
-                is_alone && database.parent().is_some_and(has_had_peers)
+            peers: Arc::new(NodePeers {
+                network: self.network.clone(),
+                chain: self.chain.clone(),
+                database: self.database.clone(),
             }),
             chain: self.chain.clone(),
             mempool: self.mempool.clone(),

@@ -311,6 +311,7 @@ impl From<wallet_service::Error> for RpcError {
                 code::INVALID_PARAMETER
             }
             Error::UnknownTransaction | Error::NotAbandonable => code::INVALID_ADDRESS_OR_KEY,
+            Error::IdUndecided { .. } => code::CLIENT_IN_INITIAL_DOWNLOAD,
             Error::MempoolChainLimit => code::WALLET_INSUFFICIENT_FUNDS,
             Error::StartupListUnreadable(_)
             | Error::StartupListUpdate(_)

@@ -322,13 +322,26 @@ impl Snapshots {
     }
 
     /// Checks that a snapshot can be restored, and commits to that. The chain may still be open.
-    pub(crate) fn begin_restore(&self, _: &Lock, name: &str, spec: &ChainSpec) -> Result<Snapshot> {
+    pub(crate) fn begin_restore(
+        &self,
+        _: &Lock,
+        name: &str,
+        spec: &ChainSpec,
+        has_had_peers: bool,
+    ) -> Result<Snapshot> {
         let manifest = self.verify(name, spec)?;
-        wallets::check(self.data_dir())?;
-        wallets::check(&self.path(name)?)?;
+        let warnings = wallets::check(
+            self.data_dir(),
+            &self.path(name)?,
+            spec.chain_id(),
+            has_had_peers,
+        )?;
         let marker = self.dir.join(RESTORING);
         write_atomic(&marker, name.as_bytes(), Readers::AsUsual).map_err(at(&marker))?;
-        Ok(manifest.describe(name))
+        Ok(Snapshot {
+            warnings,
+            ..manifest.describe(name)
+        })
     }
 
     /// Carries out the committed restore, if there is one.
@@ -336,7 +349,12 @@ impl Snapshots {
     /// # Errors
     /// [`StorageError::InUse`] while the chain is open, even in this process. After any error, the
     /// restore is still pending.
-    pub(crate) fn finish_restore(&self, _: &Lock, spec: &ChainSpec) -> Result<()> {
+    pub(crate) fn finish_restore(
+        &self,
+        _: &Lock,
+        spec: &ChainSpec,
+        has_had_peers: impl FnOnce() -> bool,
+    ) -> Result<()> {
         let Some(name) = self.pending()? else {
             return Ok(());
         };
@@ -350,7 +368,7 @@ impl Snapshots {
             files::mirror(&from.join(file), &self.network.join(file))?;
         }
         files::sync(&self.network)?;
-        wallets::roll_back(self.data_dir(), &from, &spec.chain_id())?;
+        wallets::roll_back(self.data_dir(), &from, &spec.chain_id(), has_had_peers())?;
         files::remove(&self.dir.join(RESTORING))?;
         files::sync(&self.dir)?;
         log::info!(name, "snapshot restored");

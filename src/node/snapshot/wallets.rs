@@ -1,9 +1,11 @@
 //! The wallets' part of a snapshot. A snapshot keeps its copies in a data directory's layout.
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use quarry_core::os::files::create_private_dir_all;
 use quarry_core::primitives::ChainId;
+use quarry_core::util::format::count;
 use quarry_core::util::log;
 
 use super::{Result, at, files};
@@ -35,17 +37,44 @@ pub(super) fn save(data_dir: &Path, snapshot: &Path) -> Result<()> {
         .try_for_each(|file| copy(&data_dir.join(file), &snapshot.join(file)))
 }
 
-/// Checks that every wallet in a data directory or a snapshot opens.
-pub(super) fn check(dir: &Path) -> Result<()> {
-    for file in wallet_files(dir)? {
-        Wallet::open(dir.join(file))?;
+/// Checks that every wallet opens. Returns the warnings about the payment IDs on `chain` that the
+/// snapshot lacks.
+pub(super) fn check(
+    data_dir: &Path,
+    snapshot: &Path,
+    chain: ChainId,
+    has_had_peers: bool,
+) -> Result<Vec<String>> {
+    let mut saved = HashMap::new();
+    for file in wallet_files(snapshot)? {
+        saved.insert(file.clone(), Wallet::open(snapshot.join(file))?);
     }
-    Ok(())
+    let mut warnings = Vec::new();
+    for file in wallet_files(data_dir)? {
+        let wallet = Wallet::open(data_dir.join(&file))?;
+        let (verb, consequence) = if wallet.must_keep_ids(chain, has_had_peers) {
+            ("keeps", "because a peer may bring the payments back")
+        } else {
+            ("drops", "so a repeated order pays again")
+        };
+        if let ids @ 1.. = wallet.count_ids_since(chain, saved.get(&file)) {
+            let (file, ids) = (file.display(), count(ids, "payment ID"));
+            warnings.push(format!(
+                "{file} {verb} {ids} that the snapshot lacks, {consequence}"
+            ));
+        }
+    }
+    Ok(warnings)
 }
 
 /// Brings back the wallets that have been deleted since the snapshot, and resets what every wallet
 /// knows about `chain`. Otherwise wallets would broadcast their later payments again.
-pub(super) fn roll_back(data_dir: &Path, snapshot: &Path, chain: &ChainId) -> Result<()> {
+pub(super) fn roll_back(
+    data_dir: &Path,
+    snapshot: &Path,
+    chain: &ChainId,
+    has_had_peers: bool,
+) -> Result<()> {
     let saved_files = wallet_files(snapshot)?;
     for file in saved_files
         .iter()
@@ -67,7 +96,8 @@ pub(super) fn roll_back(data_dir: &Path, snapshot: &Path, chain: &ChainId) -> Re
                 copy.display()
             );
         }
-        wallet.roll_back(chain, saved.as_ref())?;
+        let keeps_ids = wallet.must_keep_ids(*chain, has_had_peers);
+        wallet.roll_back(chain, saved.as_ref(), keeps_ids)?;
     }
     Ok(())
 }
@@ -86,7 +116,8 @@ mod tests {
         let saved = Wallet::create(&path, None).expect("writable directory");
         save(&data_dir, &snapshot).expect("writable directory");
         std::fs::remove_file(&path).expect("the file exists");
-        roll_back(&data_dir, &snapshot, &ChainSpec::regtest().chain_id()).expect("valid snapshot");
+        let chain = ChainSpec::regtest().chain_id();
+        roll_back(&data_dir, &snapshot, &chain, false).expect("valid snapshot");
         let restored = Wallet::open(&path).expect("the wallet is back");
         assert_eq!(restored.fingerprint(), saved.fingerprint());
     }

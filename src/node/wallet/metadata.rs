@@ -161,6 +161,20 @@ impl Wallet {
         self.history_file().append(&lock, chain, records)
     }
 
+    /// Whether another node may have a payment with an idempotency key on `chain`, and so may bring it
+    /// back. `has_had_peers` is what the wallet's present node knows.
+    pub(crate) fn must_keep_ids(&self, chain: ChainId, has_had_peers: bool) -> bool {
+        let mut keys = self.journal.ids().iter();
+        has_had_peers || keys.any(|key| key.chain == chain && key.had_peers)
+    }
+
+    /// Counts the idempotency keys of a chain that the backup `saved` lacks.
+    pub(crate) fn count_ids_since(&self, chain: ChainId, saved: Option<&Self>) -> usize {
+        self.journal
+            .ids_since(chain, saved.map(|it| &it.journal))
+            .count()
+    }
+
     /// Replaces the transactions and locked coins of a chain with those of the backup `saved`, or
     /// removes them if there is no backup of this wallet. Keys, addresses and labels are kept. No
     /// node may have the wallet loaded on that chain.
@@ -168,6 +182,7 @@ impl Wallet {
         &mut self,
         chain: &ChainId,
         saved: Option<&Self>,
+        keeps_ids: bool,
     ) -> Result<(), WalletError> {
         let saved = saved.filter(|saved| saved.file.id == self.file.id);
         let history = self.history_file();
@@ -181,7 +196,7 @@ impl Wallet {
                 lock,
                 others.filter_ok(|line| line.chain != *chain).chain(lines),
             )?;
-            journal.replace_chain(lock, *chain, saved.map(|it| &it.journal))
+            journal.replace_chain(lock, *chain, saved.map(|it| &it.journal), keeps_ids)
         })?;
         self.modify(|file, _| {
             let locked = saved.iter().flat_map(|saved| &saved.file.locked_coins);

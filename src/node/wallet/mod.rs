@@ -59,7 +59,7 @@ pub(crate) use keychain::test_accounts::MAX_TEST_ACCOUNTS;
 pub use keychain::test_accounts::{TEST_PHRASE, test_keys};
 pub use metadata::{MAX_COMMENT_BYTES, MAX_LABEL_BYTES, check_label};
 pub use paths::{WalletNameError, meant_name, wallet_file, wallets_dir};
-pub(crate) use paths::{files_of_wallet, wallet_name};
+pub(crate) use paths::{WalletStamp, files_of_wallet, stamp_of, wallet_name};
 pub use persist::outgoing::Outgoing;
 pub(crate) use persist::payment_ids::PaymentId;
 pub use psbt::{InputState, Psbt, PsbtError, PsbtInput, PsbtKey};

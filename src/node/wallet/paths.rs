@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use quarry_core::util::input;
 
 use super::persist::format::has_wallet_format;
+use super::persist::io::FileStamp;
 
 /// File name of the default wallet.
 const DEFAULT: &str = "wallet.json";
@@ -76,6 +77,15 @@ fn is_valid_name(name: &str) -> bool {
         && name.len() <= MAX_NAME
         && name.bytes().all(is_allowed)
         && !name.split('/').any(is_ambiguous)
+}
+
+/// The stamps of a wallet's file, journal and history.
+pub(crate) type WalletStamp = [Option<FileStamp>; 3];
+
+/// Returns a value that changes whenever one of the files of the wallet at `path` does.
+pub(crate) fn stamp_of(path: &Path) -> WalletStamp {
+    let [journal, history, _] = COMPANIONS.map(|extension| path.with_added_extension(extension));
+    [path, &journal, &history].map(FileStamp::of)
 }
 
 /// Returns the wallet file at `path` and the files that belong to it, whether these exist or not.

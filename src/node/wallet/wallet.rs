@@ -249,13 +249,14 @@ impl Wallet {
     pub fn back_up(&mut self, copy: impl AsRef<Path>) -> Result<(), WalletError> {
         self.refresh_journal()?;
         self.reload()?;
-        let lock = WriteLock::acquire(copy.as_ref())?;
-        lock.check_vacant()?;
-        if self.journal.has_payments() {
-            self.journal.copy_to(&lock)?;
-        }
-        History::new(copy.as_ref(), self.file.id).replace(&lock, self.history_file().lines()?)?;
-        self.file.save(&lock).map(drop)
+        WriteLock::for_backup(copy.as_ref(), |lock| {
+            if self.journal.has_payments() {
+                self.journal.copy_to(lock)?;
+            }
+            History::new(copy.as_ref(), self.file.id)
+                .replace(lock, self.history_file().lines()?)?;
+            self.file.save(lock).map(drop)
+        })
     }
 
     /// Loads changes made by other processes. If another process set or changed the passphrase,

@@ -11,13 +11,28 @@ use super::error::{Error, db_read};
 use crate::chain::{ChainHandle, ChainReader, Clock};
 use crate::mempool::MempoolHandle;
 
+/// What wallets need to know about the network. The methods may read a file.
+pub(crate) trait Peers: Send + Sync {
+    fn has_any(&self) -> bool;
+
+    /// Whether the node has ever had a peer on this network.
+    fn has_had_any(&self) -> bool;
+
+    /// Whether the node is about to get blocks that may change what has become of a payment.
+    fn is_chain_partial(&self) -> bool;
+
+    /// Whether the node has no peer, although it has had some.
+    fn is_cut_off(&self) -> bool {
+        !self.has_any() && self.has_had_any()
+    }
+}
+
 /// Handles to the chain, mempool and clock that wallets sync with. Cheap to clone.
 #[derive(Clone)]
 pub struct WalletContext {
     pub chain: ChainHandle,
     pub mempool: MempoolHandle,
-    /// Whether the node has no peer, although it has had some. It may read a file.
-    pub(crate) is_cut_off: Arc<dyn Fn() -> bool + Send + Sync>,
+    pub(crate) peers: Arc<dyn Peers>,
     /// Holds the wallets and their indexes.
     pub(crate) data_dir: PathBuf,
     /// Source of Unix time for wallet records.

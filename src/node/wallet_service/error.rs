@@ -5,6 +5,7 @@ use std::io;
 use std::path::PathBuf;
 
 use quarry_core::primitives::{Amount, OutPoint, Txid};
+use quarry_core::util::input::quoted;
 
 use crate::mempool::RejectError;
 use crate::wallet::{PaymentError, WalletError};
@@ -69,14 +70,19 @@ pub enum Error {
         "the transaction was rejected: {} ({}). Another one has just spent the same coins, perhaps from another copy of this wallet; nothing was sent, so try again with the same fee", .0.reject_reason(), .0
     )]
     Conflict(RejectError),
-    #[error("the ID {id:?} belongs to the payment {txid}, which has another recipient or amount")]
+    #[error("the ID {} belongs to the payment {txid}, which has another recipient or amount", quoted(.id))]
     IdInUse { id: String, txid: Txid },
-    #[error("the payment {txid} with the ID {id:?} is {state}; a new payment needs a new ID")]
+    #[error("the payment {txid} with the ID {} is {state}; {advice}", quoted(.id))]
     IdFailed {
         id: String,
         txid: Txid,
         state: String,
+        advice: &'static str,
     },
+    #[error(
+        "the state of the payment {txid} with the ID {} is unknown until the node has all blocks; try again with the same ID", quoted(.id)
+    )]
+    IdUndecided { id: String, txid: Txid },
     /// Insufficient funds (`source`) while the stuck transaction `txid` reserves wallet coins.
     #[error(
         "a stuck transaction reserves wallet coins, because a reorg removed another of its inputs: call the RPC method `abandontransaction {txid}` to free them"

@@ -3,10 +3,11 @@
 use std::borrow::Cow;
 
 use itertools::Itertools;
-use quarry_core::primitives::{Amount, ChainId, sha256};
+use quarry_core::primitives::{Amount, sha256};
+use quarry_core::util::input::trim;
 
 use super::context::WalletContext;
-use super::error::Error;
+use super::error::{Error, db_read};
 use super::fate::Fate;
 use super::loaded::OpenWallet;
 use super::spend::SpendRequest;
@@ -15,10 +16,11 @@ use crate::wallet::{PaymentId, SignedTransaction, WalletTx};
 /// The longest key in characters, as in Stripe's API.
 const MAX_CHARACTERS: usize = 255;
 
-/// Returns `id` if it is a valid idempotency key, or else what is wrong with it.
+/// Returns `id` if it is a valid idempotency key, or else what is wrong with it. The blanks around a
+/// key do not count, but they can select among the keys that release 0.5.0 has stored.
 pub fn check_payment_id(id: &str) -> Result<String, String> {
-    let length = id.chars().count();
-    if id.trim().is_empty() {
+    let length = trim(id).chars().count();
+    if length == 0 {
         Err("the ID is empty; use a text that is unique to this payment".to_owned())
     } else if length > MAX_CHARACTERS {
         Err(format!(
@@ -51,7 +53,7 @@ impl KeyedRequest {
     /// Returns the receipt of the payment that has used the key, if there is one.
     ///
     /// # Errors
-    /// That payment has other recipients or amounts, or has failed.
+    /// That payment has other recipients or amounts, or has failed on the chain that the node has.
     pub(crate) fn first_receipt(
         &self,
         context: &WalletContext,
@@ -60,27 +62,46 @@ impl KeyedRequest {
         let Some(first) = open.wallet.payment_ids().get(open.chain, &self.id) else {
             return Ok(None);
         };
-        let (id, txid) = (self.id.clone(), first.txid);
+        let (id, txid) = (first.id.clone(), first.txid);
         if first.request != self.request {
             return Err(Error::IdInUse { id, txid });
         }
-        match find(context, open, &id).map(|tx| Fate::of(context, open, &tx)) {
-            Some(fate) if fate.state().has_failed() => {
-                let state = fate.to_string();
-                Err(Error::IdFailed { id, txid, state })
-            }
-            _ => Ok(Some(first.clone())),
+        // The restore of a snapshot can leave a key whose transaction the wallet no longer has.
+        let fate =
+            find(context, open, &id).map_or(Fate::Dropped, |tx| Fate::of(context, open, &tx));
+        if !fate.state().has_failed() {
+            return Ok(Some(first.clone()));
         }
+        if context.peers.is_chain_partial() {
+            return Err(Error::IdUndecided { id, txid });
+        }
+        // The download may have ended since the wallet's sync.
+        if db_read(context.reader().transaction(&txid))?.is_some() {
+            return Ok(Some(first.clone()));
+        }
+        let advice = if fate.is_beyond_return(context) {
+            "a new payment needs a new ID"
+        } else {
+            "it may still arrive, so another payment could pay twice"
+        };
+        let state = fate.to_string();
+        Err(Error::IdFailed {
+            id,
+            txid,
+            state,
+            advice,
+        })
     }
 
-    pub(super) fn record(self, chain: ChainId, signed: &SignedTransaction) -> PaymentId {
+    pub(super) fn record(self, context: &WalletContext, signed: &SignedTransaction) -> PaymentId {
         PaymentId {
-            chain,
-            id: self.id,
+            chain: context.spec().chain_id(),
+            id: trim(&self.id).to_owned(),
             request: self.request,
             txid: signed.txid,
             fee: signed.fee,
             change: signed.change.unwrap_or(Amount::ZERO),
+            had_peers: context.peers.has_had_any(),
         }
     }
 }

@@ -28,7 +28,9 @@ use super::index::Index;
 use super::rescan;
 use super::sync::SyncState;
 use crate::chain::Clock;
-use crate::wallet::{ListedCoin, OwnedAddress, TxStore, Wallet, WalletError};
+use crate::wallet::{
+    ListedCoin, OwnedAddress, TxStore, Wallet, WalletError, WalletStamp, stamp_of,
+};
 
 /// How often, and at which interval, a busy wallet is checked before it is taken to be rescanning.
 const IDLE_POLLS: u32 = 200;
@@ -69,6 +71,9 @@ struct State {
     has_sync_failed: bool,
     erased: RefCell<ErasedRewards>,
     reporter: Option<Reporter>,
+    /// The wallet's files after their last use here, and whether they had changed before any use.
+    stamp: Option<WalletStamp>,
+    is_outdated: bool,
 }
 
 /// When an unlocked wallet relocks: by real time or by the node's clock, whichever comes first. A
@@ -298,6 +303,12 @@ impl LoadedWallet {
         state.is_none_or(|mut state| state.open(&self.inner.path).is_ok())
     }
 
+    /// Whether the wallet is open, and no other program has changed its files since then.
+    pub(super) fn matches_its_files(&self) -> bool {
+        let mut state = self.state();
+        !state.has_foreign_change(&self.inner.path) && state.open(&self.inner.path).is_ok()
+    }
+
     /// Waits a second at most until no other call uses the wallet.
     pub(super) fn becomes_idle(&self) -> bool {
         (0..IDLE_POLLS).any(|_| {
@@ -519,6 +530,7 @@ impl State {
         context: &WalletContext,
         work: impl FnOnce(&mut OpenWallet<'_>) -> T,
     ) -> Result<T, Error> {
+        self.is_outdated = self.has_foreign_change(path);
         let result = self.open_synced(path, context).and_then(|mut open| {
             let result = work(&mut open);
             if !open.has_sent {
@@ -526,10 +538,15 @@ impl State {
             }
             Ok(result)
         });
+        self.stamp = Some(stamp_of(path));
         if let Err(Error::IndexUnreadable(_)) = &result {
             self.delete_index(context)?;
         }
         result
+    }
+
+    fn has_foreign_change(&self, path: &Path) -> bool {
+        self.is_outdated || self.stamp.is_some_and(|stamp| stamp != stamp_of(path))
     }
 
     fn delete_index(&mut self, context: &WalletContext) -> Result<(), Error> {

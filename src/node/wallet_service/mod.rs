@@ -50,7 +50,7 @@ use std::{fs, io};
 
 pub(crate) use address_cache::AddressDisplay;
 pub(crate) use candidates::origin;
-pub(crate) use context::WalletContext;
+pub(crate) use context::{Peers, WalletContext};
 pub(crate) use error::{BumpError, Error};
 use fate::PaymentEvent;
 pub(crate) use index::INDEX_DIRECTORY;
@@ -189,9 +189,9 @@ impl WalletService {
         if let Ok(loaded) = self.select(Some(name)) {
             return Ok(work(&loaded));
         }
-        // The file of a wallet that is not loaded may have been deleted or replaced.
+        // The files of a wallet that is not loaded may have been deleted, replaced or overwritten.
         let open = lock(&self.inner.unlisted).get(name).cloned();
-        if let Some(open) = open.filter(|it| it.with_keys(|_| ()).is_ok()) {
+        if let Some(open) = open.filter(LoadedWallet::matches_its_files) {
             return Ok(work(&open));
         }
         self.close_unlisted(name);

@@ -3,12 +3,12 @@
 use std::collections::HashSet;
 
 use quarry_core::consensus::{RuleError, is_final};
-use quarry_core::primitives::{Amount, Transaction, Txid};
+use quarry_core::primitives::{Transaction, Txid};
 use quarry_core::util::log;
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use super::fate::{SETTLED_DEPTH, pays_the_same};
+use super::fate::{SETTLED_DEPTH, cancelled_by};
 use super::history;
 use super::loaded::OpenWallet;
 use crate::events::{ChainEvent, Event, MempoolEvent, RemovalReason};
@@ -100,20 +100,19 @@ impl Rebroadcaster {
             return false;
         }
         let (chain, tip) = (context.spec().chain_id(), context.reader().parent_context());
-        let is_final =
-            |tx: &Transaction| is_final(tx, tip.height.saturating_add(1), tip.median_time_past);
+        // These tests run for every waiting transaction after every block, so they must be cheap.
+        let is_ready = |txid: &Txid, tx: &Transaction| {
+            is_final(tx, tip.height.saturating_add(1), tip.median_time_past)
+                && !self.paused.contains(txid)
+                && tx_store.missing_ancestor(txid).is_none()
+        };
+        let ready: Vec<_> = tx_store.rebroadcast_candidates_where(is_ready).collect();
         let mut accepted = HashSet::new();
-        for (txid, tx) in tx_store.rebroadcast_candidates_where(is_final) {
-            let sent = wallet.outgoing_payment(&chain, &txid);
-            // A candidate's replacement is dead. If that was only a fee bump, the payment still stands.
-            let is_cancelled = sent.and_then(|it| it.replaced_by).is_some_and(|by| {
-                let both = tx_store.transaction(&txid).zip(tx_store.transaction(&by));
-                !both.is_some_and(|(old, new)| pays_the_same(&old.payees, &new, Amount::ZERO))
-            });
+        for (txid, tx) in ready {
             let mut parents = tx.inputs.iter().map(|input| input.previous_output.txid);
             let lacks_parent =
                 parents.any(|parent| is_inactive(tx_store, &parent) && !accepted.contains(&parent));
-            if is_cancelled || lacks_parent || self.paused.contains(&txid) {
+            if lacks_parent || cancelled_by(wallet, chain, tx_store, &txid).is_some() {
                 continue;
             }
             match context.mempool.resubmit_blocking(tx.clone()) {

@@ -296,7 +296,7 @@ pub(crate) fn prepare(
     };
     // A chain of unconfirmed payments costs fees and blocks fee bumps, which is too much for a little
     // more depth. But all blocks of a node that has lost its peers may be replaced (decision 33).
-    let is_cut_off = found.iter().any(|it| it.confirmations == 0) && (context.is_cut_off)();
+    let is_cut_off = found.iter().any(|it| it.confirmations == 0) && context.peers.is_cut_off();
     let risk = |it: &ListedCoin| {
         let origin = origin(context, open.tx_store, it.outpoint, it.coin);
         let unsettled =
@@ -447,20 +447,20 @@ pub(crate) fn change_address(
     open: &mut OpenWallet<'_>,
 ) -> Result<PubkeyHash, Error> {
     let coin_type = context.spec().coin_type;
-    let (mut unpaid, mut first) = (0, None);
-    for hash in open.wallet.newest_change(coin_type) {
-        if context.is_used(&hash)? {
-            break;
-        }
-        (unpaid, first) = (unpaid + 1, Some(hash));
-    }
+    let is_paid = open.tx_store.paid_addresses();
+    let unpaid = open
+        .wallet
+        .newest_change(coin_type)
+        .take_while(move |it| !is_paid(it));
+    let oldest = (1..).zip(unpaid).last();
+    let oldest = oldest.and_then(|(count, hash)| (count >= GAP_LIMIT).then_some(hash));
     let is_full = open.wallet.address_ranges(coin_type).change >= MAX_CHANGE_ADDRESSES;
     let last = open
         .wallet
         .newest_change(coin_type)
         .next()
         .filter(|_| is_full);
-    match first.filter(|_| unpaid >= GAP_LIMIT).or(last) {
+    match oldest.or(last) {
         Some(again) => Ok(again),
         None => Ok(open.wallet.new_change_address(coin_type)?),
     }
@@ -615,7 +615,7 @@ pub(crate) fn send(
         replaces: metadata.replaces,
         ..Outgoing::new(signed.tx.clone(), now)
     };
-    let key = metadata.key.map(|key| key.record(chain, &signed));
+    let key = metadata.key.map(|key| key.record(context, &signed));
     record_outgoing(context, open.wallet, open.tx_store, &[sent], key)?;
     let response = context
         .mempool

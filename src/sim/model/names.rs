@@ -63,7 +63,7 @@ pub fn check_name(name: &str) -> Result<(), LabError> {
     let name: String = name.chars().take(2 * MAX_STUDENT_NAME_LENGTH).collect();
     Err(LabError::invalid(format!(
         "node name {} {fault}",
-        quoted(name)
+        quoted(&name)
     )))
 }
 

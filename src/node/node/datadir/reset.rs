@@ -1,6 +1,7 @@
 //! Replaces a network's chain with its genesis block.
 
 use std::error::Error;
+use std::io;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::create_private_dir_all;
@@ -11,11 +12,31 @@ use super::erase::remove;
 use super::lock::DatabaseLock;
 use super::offline::OfflineChain;
 use super::open::in_use;
+use crate::network::has_had_peers;
 use crate::storage;
 use crate::wallet::Wallet;
-use crate::wallet_service::WalletService;
+use crate::wallet_service::{INDEX_DIRECTORY, WalletService};
 
 impl DataDir {
+    /// Whether another node may bring the wallets' payments back after a reset. Otherwise the wallets
+    /// forget them, with their IDs.
+    #[doc(hidden)]
+    pub fn reset_keeps_ids(&self, spec: &ChainSpec) -> io::Result<bool> {
+        let (chain, has_had_peers) = (spec.chain_id(), has_had_peers(self.network(spec).path()));
+        Ok(has_had_peers
+            || self
+                .wallets()?
+                .flatten()
+                .any(|it| it.must_keep_ids(chain, false)))
+    }
+
+    /// Opens one wallet after the other.
+    fn wallets(&self) -> io::Result<impl Iterator<Item = Result<Wallet, Box<dyn Error>>>> {
+        let service = WalletService::new(self.path());
+        let names = service.names_on_disk()?.into_iter();
+        Ok(names.map(move |name| Ok(Wallet::open(service.path_of(&name)?)?)))
+    }
+
     /// Deletes the blocks and the mempool of a network, even if its database is corrupt. The indexes of
     /// the explorer and the wallets are rebuilt at their next use.
     #[doc(hidden)]
@@ -36,10 +57,11 @@ impl DataDir {
         create_private_dir_all(&database)?;
         let lock = DatabaseLock::acquire(&database)?.ok_or_else(|| in_use(&network))?;
         // The new chain can have the same rewards, with which the wallets would pay everything again.
-        let wallets = WalletService::new(self.path());
-        for name in wallets.names_on_disk()? {
-            match Wallet::open(wallets.path_of(&name)?) {
-                Ok(mut wallet) => wallet.abandon_all(spec.chain_id())?,
+        let (chain, keeps_ids) = (spec.chain_id(), self.reset_keeps_ids(spec)?);
+        for wallet in self.wallets()? {
+            match wallet {
+                Ok(mut wallet) if keeps_ids => wallet.abandon_all(chain)?,
+                Ok(mut wallet) => wallet.roll_back(&chain, None, false)?,
                 Err(error) => log::warn!(%error, "cannot abandon the payments of a wallet"),
             }
         }
@@ -47,6 +69,7 @@ impl DataDir {
             network.mempool_file(),
             network.path().join("fees.dat"),
             network.rebuild(),
+            network.path().join(INDEX_DIRECTORY),
         ] {
             remove(&path)?;
         }

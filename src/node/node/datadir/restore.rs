@@ -8,6 +8,7 @@ use quarry_core::consensus::ChainSpec;
 use super::NetworkDir;
 use super::lock::DatabaseLock;
 use super::open::{OpenError, check_unfinished, in_use};
+use crate::network::has_had_peers;
 use crate::snapshot::{Lock, Snapshot, SnapshotError};
 use crate::storage::StorageError;
 
@@ -26,20 +27,26 @@ impl NetworkDir {
         if self.database().is_dir() && DatabaseLock::acquire(&self.database())?.is_none() {
             return Err(in_use(self).into());
         }
-        let snapshot = snapshots.begin_restore(&lock, name, spec)?;
-        snapshots.finish_restore(&lock, spec).map_err(|error| {
-            format!(
-                "the restore is unfinished, and the next command that opens the chain \
+        let snapshot = snapshots.begin_restore(&lock, name, spec, has_had_peers(self.path()))?;
+        snapshots
+            .finish_restore(&lock, spec, || has_had_peers(self.path()))
+            .map_err(|error| {
+                format!(
+                    "the restore is unfinished, and the next command that opens the chain \
                 resumes it: {error}"
-            )
-        })?;
+                )
+            })?;
         Ok(snapshot)
     }
 
     /// Finishes a pending restore. No other can begin while the returned lock is held.
     pub(super) fn finish_restore(&self, spec: &ChainSpec) -> Result<Lock, OpenError> {
         let snapshots = self.snapshots();
-        let finish = |lock| snapshots.finish_restore(&lock, spec).map(|()| lock);
+        let finish = |lock| {
+            snapshots
+                .finish_restore(&lock, spec, || has_had_peers(self.path()))
+                .map(|()| lock)
+        };
         snapshots
             .lock()
             .and_then(finish)

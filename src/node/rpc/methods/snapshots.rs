@@ -93,8 +93,9 @@ fn restoresnapshot(call: &Call<'_>) -> RpcResult {
     } else {
         (ClockChange::Keep, mock_time(call))
     };
+    let has_had_peers = call.wallet_context().peers.has_had_any();
     let mut snapshot = snapshots
-        .begin_restore(&lock, name, call.context.spec())
+        .begin_restore(&lock, name, call.context.spec(), has_had_peers)
         .map_err(failure)?;
     snapshot.compare_clock(restored_time);
     // The rest of a batch must not run on the old state.

@@ -4,7 +4,7 @@
 //! - Readers see either the old or the new file, never a partial one (see [`files`]). A temporary
 //!   file left by a crash is ignored and later replaced.
 //! - Writers hold an exclusive lock on `<file>.lock` from reading until renaming. The lock file is
-//!   empty and is never deleted.
+//!   empty. Only that of a new backup is ever deleted.
 //! - A wallet file too large to be read back is never written.
 //! - The wallet file, the lock file and the journal are created with mode 0600. The same lock
 //!   protects the journal.
@@ -179,6 +179,23 @@ impl WriteLock {
                 Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_PAUSE),
             }
         }
+    }
+
+    /// Calls `write` with the lock of the vacant `path`, and leaves no new lock file behind. A second
+    /// backup that waits for the same lock then finds the path taken.
+    pub(crate) fn for_backup(
+        path: &Path,
+        write: impl FnOnce(&Self) -> Result<(), WalletError>,
+    ) -> Result<(), WalletError> {
+        let lock_path = with_suffix(path, ".lock");
+        let is_new = !lock_path.exists();
+        let lock = Self::acquire(path)?;
+        let written = lock.check_vacant().and_then(|()| write(&lock));
+        if is_new {
+            // A file that remains is empty, and does no harm.
+            let _ = fs::remove_file(lock_path);
+        }
+        written
     }
 
     /// Fails if anything exists at the wallet's path, including a dangling symlink.

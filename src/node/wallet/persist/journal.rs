@@ -332,12 +332,25 @@ impl Journal {
         self.append(lock, vec![Entry::Rejected { chain, txid }])
     }
 
-    /// Replaces the outgoing transactions and idempotency keys of a chain with those of `saved`.
+    /// Returns the idempotency keys of a chain that `saved` lacks.
+    pub(crate) fn ids_since(
+        &self,
+        chain: ChainId,
+        saved: Option<&Self>,
+    ) -> impl Iterator<Item = &PaymentId> {
+        self.ids().iter().filter(move |key| {
+            key.chain == chain && saved.is_none_or(|it| it.ids().get(chain, &key.id) != Some(key))
+        })
+    }
+
+    /// Replaces the outgoing transactions and idempotency keys of a chain with those of `saved`. With
+    /// `keeps_ids`, the later keys stay, and their transactions are abandoned.
     pub(crate) fn replace_chain(
         &mut self,
         lock: &WriteLock,
         chain: ChainId,
         saved: Option<&Self>,
+        keeps_ids: bool,
     ) -> Result<(), WalletError> {
         let mut kept = JournalState {
             revealed: self.state.revealed.clone(),
@@ -350,6 +363,17 @@ impl Journal {
             }
             for key in source.ids().iter().filter(|key| is_kept(&key.chain)) {
                 kept.ids.insert(key.clone());
+            }
+        }
+        for key in self.ids_since(chain, saved).filter(|_| keeps_ids) {
+            kept.ids.insert(key.clone());
+            // With the transaction, the wallet also recognises a fee bump that returns.
+            if let Some(sent) = self.sent().get(&chain, &key.txid) {
+                let abandoned = Outgoing {
+                    abandoned: true,
+                    ..sent.clone()
+                };
+                kept.sent.insert(chain, abandoned);
             }
         }
         let before = std::mem::replace(&mut self.state, kept);

@@ -121,7 +121,7 @@ fn roll_back_replaces_the_state_of_one_chain() {
     add(&mut wallet, OTHER_CHAIN, 3);
     let saved = Wallet::open(copy).expect("open");
     for (saved, count) in [(Some(&saved), 1), (Some(&saved), 1), (None, 0)] {
-        wallet.roll_back(&CHAIN, saved).expect("writable");
+        wallet.roll_back(&CHAIN, saved, false).expect("writable");
         assert_eq!([counts(CHAIN), counts(OTHER_CHAIN)], [[count; 3], [1; 3]]);
     }
 }

@@ -151,6 +151,7 @@ fn record_keyed(wallet: &mut Wallet, number: u32) {
         txid: sent.txid,
         fee: Amount::ZERO,
         change: Amount::ZERO,
+        had_peers: false,
     };
     wallet
         .record_with_key(CHAIN, &[sent], Some(key), |_| false)
@@ -202,7 +203,7 @@ fn key_outlasts_pruning_and_a_backup_but_not_a_rejection_or_a_rollback() {
             .is_none()
     );
     record_keyed(&mut wallet, 3);
-    wallet.roll_back(&CHAIN, Some(&saved)).unwrap();
+    wallet.roll_back(&CHAIN, Some(&saved), false).unwrap();
     assert_eq!(
         ["1", "3"].map(|id| has_key(wallet.path(), id)),
         [true, false]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
 
 use super::transaction::{UNCONFIRMED, inputs};
-use super::{Payee, TxStatus, TxStore, WalletTx};
+use super::{MissingAncestor, Payee, TxStatus, TxStore, WalletTx};
 use crate::storage::Order;
 use crate::wallet::balance::{AddressCoins, BalanceContext};
 
@@ -392,11 +392,23 @@ impl TxStore {
         self.unconfirmed.iter().map(|it| it.view.txid).collect()
     }
 
-    /// Returns the same transactions, each with whether this store has disconnected its block.
-    pub(crate) fn unconfirmed_views(&self) -> impl Iterator<Item = (&WalletTx, bool)> {
-        self.unconfirmed
-            .iter()
-            .map(|it| (&it.view, it.was_confirmed))
+    /// Returns the same transactions, each with whether this store has disconnected its block, and
+    /// with its [missing ancestor](Self::missing_ancestor).
+    pub(crate) fn unconfirmed_views(
+        &self,
+    ) -> impl Iterator<Item = (&WalletTx, bool, Option<(MissingAncestor, bool)>)> {
+        self.unconfirmed.iter().map(|it| {
+            (
+                &it.view,
+                it.was_confirmed,
+                it.missing.zip(Some(it.abandoned)),
+            )
+        })
+    }
+
+    /// Returns whether `txid` is one of those transactions.
+    pub(crate) fn is_unconfirmed(&self, txid: &Txid) -> bool {
+        self.unconfirmed.get(txid).is_some()
     }
 
     /// Returns the transactions other than rewards that are confirmed at or above `height`, in chain order.
@@ -409,6 +421,13 @@ impl TxStore {
         let inactive = self.unconfirmed.inactive_outgoing();
         let all = inactive.chain(self.unconfirmed.dead_outgoing());
         all.map(|entry| &entry.view)
+    }
+
+    /// Returns a predicate for the addresses that a confirmed or mempool transaction pays.
+    pub(crate) fn paid_addresses(&self) -> impl Fn(&PubkeyHash) -> bool {
+        let credits = self.unconfirmed.in_mempool().flat_map(|tx| &tx.credits);
+        let pending: HashSet<PubkeyHash> = credits.map(|it| it.hash).collect();
+        move |hash| pending.contains(hash) || self.confirmed.address(hash).is_some()
     }
 
     /// Returns the status of a wallet transaction.

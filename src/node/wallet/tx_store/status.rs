@@ -75,6 +75,11 @@ impl TxStore {
         Some((entry.missing?, entry.abandoned))
     }
 
+    /// Returns whether the wallet has given a transaction up, whatever becomes of its ancestors.
+    pub(crate) fn is_abandoned(&self, txid: &Txid) -> bool {
+        self.unconfirmed.get(txid).is_some_and(|it| it.abandoned)
+    }
+
     /// Derives the status and debits of each of `txids` again, and then those of the children of
     /// each transaction that changed.
     pub(super) fn update(&mut self, txids: Vec<Txid>) {
@@ -186,7 +191,7 @@ impl TxStore {
     /// a higher fee would replace the newer spend.
     #[must_use]
     pub fn rebroadcast_candidates(&self) -> Vec<Txid> {
-        let candidates = self.rebroadcast_candidates_where(|_| true);
+        let candidates = self.rebroadcast_candidates_where(|_, _| true);
         candidates.map(|(txid, _)| txid).collect()
     }
 
@@ -194,15 +199,24 @@ impl TxStore {
     /// accepts.
     pub(crate) fn rebroadcast_candidates_where(
         &self,
-        filter: impl Fn(&Transaction) -> bool,
+        filter: impl Fn(&Txid, &Transaction) -> bool,
     ) -> impl Iterator<Item = (Txid, &Transaction)> {
-        let is_newest = |entry: &Entry| {
-            let mut rivals = self.rivals(entry);
-            !rivals.any(|it| it.view.place.reserves_inputs() && it.order() > entry.order())
-        };
         let inactive = self.unconfirmed.inactive_outgoing();
-        let wanted = inactive.filter(move |entry| filter(&entry.tx) && is_newest(entry));
+        let wanted = inactive
+            .filter(move |entry| filter(&entry.view.txid, &entry.tx) && self.is_newest(entry));
         wanted.map(|entry| (entry.view.txid, &*entry.tx))
+    }
+
+    /// Returns whether [`rebroadcast_candidates`](Self::rebroadcast_candidates) has `txid`.
+    pub(crate) fn is_rebroadcast_candidate(&self, txid: &Txid) -> bool {
+        self.unconfirmed.get(txid).is_some_and(|entry| {
+            entry.view.place == TxStatus::Sent && entry.view.is_outgoing() && self.is_newest(entry)
+        })
+    }
+
+    fn is_newest(&self, entry: &Entry) -> bool {
+        let mut rivals = self.rivals(entry);
+        !rivals.any(|it| it.view.place.reserves_inputs() && it.order() > entry.order())
     }
 
     /// Returns the transactions that [`abandon`](Self::abandon) would affect, without duplicates:

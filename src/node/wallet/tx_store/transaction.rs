@@ -53,7 +53,7 @@ impl TxStatus {
     }
 
     /// Returns whether the transaction's inputs are unavailable to other payments.
-    pub(super) const fn reserves_inputs(&self) -> bool {
+    pub(crate) const fn reserves_inputs(&self) -> bool {
         matches!(self, Self::Mempool | Self::Sent)
     }
 

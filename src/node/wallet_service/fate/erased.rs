@@ -9,10 +9,8 @@ use quarry_core::primitives::{Block, BlockHash, Transaction, Txid};
 use crate::chain::ChainReader;
 use crate::storage::{BodyState, StorageError};
 
-/// How many blocks outside the active chain are searched for the ancestors of a receipt, and how many
-/// transactions in them. With more, the first query after a reorg takes longer. With fewer, more
-/// losses stay unproven.
-const MAX_BLOCKS: usize = 1_000;
+/// How many transactions outside the active chain are searched for the ancestors of a receipt. With
+/// more, the first query after a reorg takes longer. With fewer, more losses stay unproven.
 const MAX_TRANSACTIONS: usize = 100_000;
 
 /// Whether the node has disconnected the block of a reward that the active chain lacks.
@@ -76,7 +74,12 @@ impl ErasedRewards {
 
 fn search(reader: &ChainReader) -> Result<HashMap<Txid, Txid>, StorageError> {
     let mut newest_first = Vec::new();
-    for entry in reader.side_headers(0..u32::MAX)?.tail(MAX_BLOCKS).rev() {
+    // Each block has at least one transaction.
+    for entry in reader
+        .side_headers(0..u32::MAX)?
+        .tail(MAX_TRANSACTIONS)
+        .rev()
+    {
         if newest_first.len() < MAX_TRANSACTIONS
             && let Some(block) = disconnected(reader, entry?)?
         {

@@ -11,7 +11,7 @@ use quarry_core::util::format::count;
 use quarry_core::util::log;
 
 use super::{Direction, Effect, Fate, PaymentState};
-use crate::wallet::{TxStatus, WalletTx};
+use crate::wallet::{MissingAncestor, TxStatus, WalletTx};
 use crate::wallet_service::rescan::last_active;
 use crate::wallet_service::{OpenWallet, WalletContext};
 
@@ -44,12 +44,22 @@ impl fmt::Display for PaymentEvent {
     }
 }
 
+/// The state of an unconfirmed transaction, and the facts in the store from which it follows.
+#[derive(Debug, Clone, Copy)]
+struct Known {
+    state: PaymentState,
+    place: TxStatus,
+    missing: Option<(MissingAncestor, bool)>,
+}
+
 /// What has been reported of one wallet.
 #[derive(Debug)]
 pub(crate) struct Reporter {
     tip: (BlockHash, u32),
     /// The unconfirmed transactions at the last sync, or `None` before the first.
-    known: Option<HashMap<Txid, (TxStatus, PaymentState)>>,
+    known: Option<HashMap<Txid, Known>>,
+    /// The chain's rollback count at the last sync. Only a reorg brings new evidence of a loss.
+    rollbacks: u64,
     /// The reported losses. They are saved in `path`, so that a start reports only the others.
     lost: BTreeSet<Txid>,
     path: PathBuf,
@@ -64,6 +74,7 @@ impl Reporter {
         Self {
             tip,
             known: None,
+            rollbacks: 0,
             lost,
             path,
         }
@@ -98,40 +109,55 @@ impl Reporter {
 
     fn compare(&mut self, context: &WalletContext, open: &OpenWallet<'_>) -> Vec<PaymentEvent> {
         let (store, is_first) = (&*open.tx_store, self.known.is_none());
-        let mut before = self.known.take().unwrap_or_default();
-        let (mut known, mut events) = (HashMap::new(), Vec::new());
-        for (tx, was_confirmed) in store.unconfirmed_views() {
-            let old = before.remove(&tx.txid);
+        let (mut known, mut events) = (self.known.take().unwrap_or_default(), Vec::new());
+        let rollbacks = context.reader().rollback_count();
+        let has_reorg = std::mem::replace(&mut self.rollbacks, rollbacks) != rollbacks;
+        let mut unconfirmed = 0;
+        for (tx, was_confirmed, missing) in store.unconfirmed_views() {
+            unconfirmed += 1;
+            let old = known.get(&tx.txid).copied();
             // Dead transactions accumulate, and their evidence is on disk.
-            let is_dead = |state| {
-                let lacks_reward = store
-                    .missing_ancestor(&tx.txid)
-                    .is_some_and(|it| it.0.is_reward);
-                tx.place.conflicting_block().is_some()
-                    || (state == PaymentState::Lost && lacks_reward)
+            let is_current = |old: Known| {
+                let follows_rival = old.state == PaymentState::Replaced
+                    || tx.place == TxStatus::Conflicted { with: None };
+                let is_settled = tx.place.conflicting_block().is_some()
+                    || (old.state == PaymentState::Lost
+                        && missing.is_some_and(|it| it.0.is_reward));
+                (old.place, old.missing) == (tx.place, missing)
+                    && (is_settled || !(has_reorg || follows_rival))
             };
-            if let Some(old) = old.filter(|it| it.0 == tx.place && is_dead(it.1)) {
-                known.insert(tx.txid, old);
+            if old.is_some_and(is_current) {
                 continue;
             }
             let fate = Fate::of(context, open, tx);
             let (state, was_lost) = (fate.state(), self.lost.contains(&tx.txid));
-            known.insert(tx.txid, (tx.place, state));
+            let place = tx.place;
+            known.insert(
+                tx.txid,
+                Known {
+                    state,
+                    place,
+                    missing,
+                },
+            );
             let is_new = match fate {
                 Fate::Lost(_) => !was_lost,
                 Fate::InMempool if is_first => true,
                 // The evidence of a loss has become too old, or a new node lacks the chain.
                 Fate::Missing(_) | Fate::Dropped if was_lost => false,
                 _ if is_first => was_lost || was_confirmed,
-                _ => old.is_none_or(|it| it.1 != state),
+                _ => old.is_none_or(|it| it.state != state),
             };
             if is_new {
                 events.push(self.event(open, tx, fate, was_confirmed && old.is_none()));
             }
         }
 
-        // What is left of `before` has confirmed.
-        let mut awaited: BTreeSet<Txid> = before.into_keys().collect();
+        let mut awaited = BTreeSet::new();
+        if known.len() > unconfirmed {
+            let has_confirmed = known.extract_if(|txid, _| !store.is_unconfirmed(txid));
+            awaited.extend(has_confirmed.map(|(txid, _)| txid));
+        }
         awaited.extend(
             self.lost
                 .iter()

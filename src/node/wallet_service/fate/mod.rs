@@ -3,9 +3,9 @@
 mod effect;
 mod erased;
 mod events;
+mod repeats;
 mod versions;
 
-use std::collections::HashSet;
 use std::fmt;
 
 pub use effect::Direction;
@@ -13,17 +13,17 @@ pub(crate) use effect::Effect;
 pub(super) use erased::ErasedRewards;
 pub use events::PaymentEvent;
 pub(super) use events::Reporter;
-use quarry_core::primitives::{Amount, PubkeyHash, Transaction, Txid};
+use quarry_core::primitives::Txid;
+pub(super) use repeats::abandon_repeated;
+pub(crate) use repeats::repeated_by;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub(super) use versions::cancelled_by;
 pub(crate) use versions::id_of;
-pub(super) use versions::pays_the_same;
 
 use super::context::WalletContext;
-use super::error::Error;
-use super::history;
 use super::loaded::OpenWallet;
-use crate::wallet::{MissingAncestor, Payee, TxStatus, WalletTx};
+use crate::wallet::{MissingAncestor, TxStatus, WalletTx};
 
 /// Confirmations below which a block is often replaced on a network with short blocks.
 pub(crate) const SHALLOW_DEPTH: u32 = 6;
@@ -78,6 +78,8 @@ pub(crate) enum Fate {
     Dropped,
     /// The wallet no longer broadcasts it, although it may be valid.
     Abandoned,
+    /// The owner has replaced it with this other payment, which has failed.
+    Cancelled(Txid),
     /// This transaction makes the same payment with another fee.
     Replaced(Txid),
     Lost(Loss),
@@ -123,7 +125,14 @@ impl Fate {
             (_, Some((missing, false))) => Self::Missing(missing),
             _ if !tx.is_outgoing() => Self::Dropped,
             (TxStatus::Abandoned, _) => Self::Abandoned,
-            _ => Self::Inactive,
+            _ => cancelled_by(open.wallet, open.chain, open.tx_store, &tx.txid)
+                .filter(|by| {
+                    !open
+                        .tx_store
+                        .status(by)
+                        .is_some_and(|it| it.reserves_inputs())
+                })
+                .map_or(Self::Inactive, Self::Cancelled),
         }
     }
 
@@ -132,7 +141,7 @@ impl Fate {
             Self::Confirmed => PaymentState::Confirmed,
             Self::InMempool => PaymentState::Pending,
             Self::Inactive | Self::Missing(_) | Self::Contested => PaymentState::Waiting,
-            Self::Dropped | Self::Abandoned => PaymentState::Dropped,
+            Self::Dropped | Self::Abandoned | Self::Cancelled(_) => PaymentState::Dropped,
             Self::Replaced(_) => PaymentState::Replaced,
             Self::Lost(_) => PaymentState::Lost,
         }
@@ -143,6 +152,25 @@ impl Fate {
             Self::Replaced(txid) => Some(txid),
             _ => None,
         }
+    }
+
+    /// Whether the payment is lost, and no chain that the node knows is likely to bring it back.
+    pub(super) fn is_beyond_return(self, context: &WalletContext) -> bool {
+        let deep = context
+            .reader()
+            .tip()
+            .height
+            .saturating_sub(SHALLOW_DEPTH - 1);
+        let has_no_rival = || {
+            let rivals = context.reader().side_headers(deep..u32::MAX);
+            rivals.is_ok_and(|mut it| it.next().is_none())
+        };
+        let is_deep = match self {
+            Self::Lost(Loss::Conflict(height, None)) => height <= deep,
+            Self::Lost(Loss::RewardErased) => true,
+            _ => false,
+        };
+        is_deep && has_no_rival() && !context.peers.is_cut_off()
     }
 
     /// Explains a state other than confirmed or in the mempool.
@@ -162,9 +190,14 @@ impl Fate {
             Self::Contested => "another unconfirmed transaction spends the same coins",
             Self::Dropped => "it is neither in this node's chain nor in its mempool",
             Self::Abandoned => {
-                "it was abandoned, by `abandontransaction`, by `reset` or while it was lost; this \
-                 wallet no longer sends it, but another node that has it may still confirm it"
+                "it was abandoned, by `abandontransaction`, by `reset`, by the restore of a snapshot \
+                 or while it was lost; this wallet no longer sends it, but another node that has it \
+                 may still confirm it"
             }
+            Self::Cancelled(txid) => &format!(
+                "you have replaced it with {txid}; this wallet no longer sends it, but another node \
+                 that has it may still confirm it"
+            ),
             Self::Replaced(txid) => &format!("{txid} makes the same payment with another fee"),
             Self::Lost(Loss::Conflict(height, None)) => &format!(
                 "another transaction, in block {height}, has spent the coins that it needs"
@@ -185,44 +218,4 @@ impl fmt::Display for Fate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.state().describe(self.reason().as_deref()))
     }
-}
-
-/// Returns the earlier payments that `tx` repeats: they pay an equal output, are neither confirmed
-/// nor in the mempool, and could confirm together with `tx`.
-pub(crate) fn repeated_by(
-    context: &WalletContext,
-    open: &OpenWallet<'_>,
-    tx: &Transaction,
-) -> Vec<(Txid, Fate)> {
-    let outputs = tx.outputs.iter();
-    let outputs = outputs.filter_map(|it| it.script_pubkey.as_p2pkh().zip(it.value.check().ok()));
-    let outputs: HashSet<(PubkeyHash, Amount)> = outputs.collect();
-    let inputs: HashSet<_> = tx.inputs.iter().map(|it| it.previous_output).collect();
-    let is_repeated = |earlier: &&WalletTx| {
-        let is_paid_again = |it: &Payee| outputs.contains(&(it.hash, it.value));
-        earlier.payees.iter().any(is_paid_again)
-            && !earlier.debits.iter().any(|it| inputs.contains(&it.0))
-            && open.tx_store.confirmations(earlier.place) > -i64::from(SETTLED_DEPTH)
-    };
-    let earlier = open.tx_store.absent_outgoing().filter(is_repeated);
-    let earlier = earlier.map(|it| (it.txid, Fate::of(context, open, it)));
-    earlier
-        .filter(|it| !matches!(it.1, Fate::Replaced(_)))
-        .collect()
-}
-
-/// Abandons the lost payments that `tx` makes again, so that the wallet does not pay twice if a reorg
-/// makes them valid.
-pub(super) fn abandon_repeated(
-    context: &WalletContext,
-    open: &mut OpenWallet<'_>,
-    tx: &Transaction,
-) -> Result<(), Error> {
-    for (txid, fate) in repeated_by(context, open, tx) {
-        if matches!(fate, Fate::Lost(_)) {
-            open.tx_store.mark_abandoned(&txid);
-            history::save(context, open.wallet, (open.tx_store, open.index))?;
-        }
-    }
-    Ok(())
 }

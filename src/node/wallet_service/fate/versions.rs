@@ -4,26 +4,47 @@
 use std::collections::HashSet;
 
 use itertools::Itertools;
-use quarry_core::primitives::{Amount, Transaction, Txid};
+use quarry_core::primitives::{Amount, ChainId, Transaction, Txid};
 
 use super::Effect;
-use crate::wallet::{Payee, TxStatus, WalletTx};
+use crate::wallet::{Payee, TxStatus, TxStore, Wallet, WalletTx};
 use crate::wallet_service::{OpenWallet, WalletContext, wallet_transaction};
 
-/// Finds the confirmed or mempool transaction that is another version of `tx`.
+/// Finds the other version of `tx` that is confirmed or in the mempool, or else the one that the
+/// wallet sends instead of `tx`.
 pub(super) fn replacement(
     context: &WalletContext,
     open: &OpenWallet<'_>,
     tx: &WalletTx,
 ) -> Option<Txid> {
     let rivals = open.tx_store.wallet_conflicts(tx).into_iter();
-    let mut rivals = rivals.filter_map(|txid| open.tx_store.transaction(&txid));
-    let found = rivals.find(|other| {
-        (other.place.is_confirmed() || other.place == TxStatus::Mempool)
+    let rivals = rivals.filter_map(|txid| open.tx_store.transaction(&txid));
+    let is_sent_instead = |other: &WalletTx| {
+        tx.place != TxStatus::Sent
+            && open.tx_store.is_rebroadcast_candidate(&other.txid)
+            && cancelled_by(open.wallet, open.chain, open.tx_store, &other.txid).is_none()
+    };
+    let versions = rivals.filter(|other| {
+        (other.place.is_confirmed() || other.place == TxStatus::Mempool || is_sent_instead(other))
             && is_version(context, open, tx, other)
             && id_of(context, open, tx) == id_of(context, open, other)
     });
+    let found = versions.min_by_key(|it| it.place == TxStatus::Sent);
     found.map(|it| it.txid)
+}
+
+/// Returns the replacement with which the owner has cancelled `txid`. The wallet then does not send
+/// `txid` again, even if that replacement fails. After a failed fee bump, the payment still stands.
+pub(crate) fn cancelled_by(
+    wallet: &Wallet,
+    chain: ChainId,
+    store: &TxStore,
+    txid: &Txid,
+) -> Option<Txid> {
+    let by = wallet.outgoing_payment(&chain, txid)?.replaced_by?;
+    let both = store.transaction(txid).zip(store.transaction(&by));
+    let is_bump = both.is_some_and(|(old, new)| pays_the_same(&old.payees, &new, Amount::ZERO));
+    (!is_bump).then_some(by)
 }
 
 /// Finds a confirmed transaction that conflicts with `tx`, and pays one of its recipients any amount.
@@ -96,7 +117,7 @@ fn foreign_fee_difference(
 }
 
 /// Whether `tx` has each of `outputs`, with values that differ by at most `tolerance` in total.
-pub(crate) fn pays_the_same(outputs: &[Payee], tx: &WalletTx, tolerance: Amount) -> bool {
+fn pays_the_same(outputs: &[Payee], tx: &WalletTx, tolerance: Amount) -> bool {
     let all = tx.payees.iter().chain(&tx.credits);
     let mut values = all.map(|it| (it.hash, it.value.units())).into_group_map();
     let differences = outputs.iter().map(|output| {

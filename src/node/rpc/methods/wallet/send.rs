@@ -36,7 +36,7 @@ const ID: Param = optional(
     "id",
     Kind::Text,
     "Quarry: an idempotency key. A call that repeats it pays nothing and returns the first payment; \
-     it fails with -4 if that is lost or dropped, and with -8 if a recipient or amount differs",
+     it fails with -4 if that is lost or dropped, with -10 if the node must download blocks to know that, and with -8 if a recipient or amount differs",
 );
 /// The result description of `sendtoaddress` and `sendmany`.
 const SEND_RESULT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \"change\": n, \"fee_reason\": \"str\"} (object)";
@@ -54,7 +54,7 @@ pub(crate) const SENDFROM: Method = Method {
         FEE_RATE,
         ID,
     ],
-    description: "Quarry: sends an amount using only the coins of one wallet address. Unlike sendtoaddress, it returns -6 only if the funds are insufficient. `earlier` lists equal payments that are neither confirmed nor in the mempool, but could still confirm. `shallow_origin` is the height of a block with fewer than 6 confirmations whose loss would erase this payment.",
+    description: "Quarry: sends an amount using only the coins of one wallet address. Unlike sendtoaddress, it returns -6 only if the funds are insufficient. `earlier` lists the equal payments that are waiting, and the last equal payment if that is lost or dropped. `shallow_origin` is the height of a block with fewer than 6 confirmations whose loss would erase this payment.",
     result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n, \"earlier\": [\"txid\", ...], \"shallow_origin\"?: n, \"repeated\"?: true|false} (object)",
     run: sendfrom,
 };
@@ -213,7 +213,7 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
             txid: signed.txid,
             fee: DecimalAmount(signed.fee),
             change: DecimalAmount(signed.change.unwrap_or(Amount::ZERO)),
-            earlier: Some(earlier.into_iter().map(|(txid, _)| txid).collect()),
+            earlier: Some(earlier),
             shallow_origin,
             repeated: None,
         }))

@@ -256,3 +256,28 @@ fn a_locked_wallet_receives_and_does_not_pay() {
     node.until_locked(&mine);
     assert_eq!(node.code("sendtoaddress", json!([mine, 1])), -13);
 }
+
+#[test]
+fn stray_characters_around_a_name_or_a_passphrase_do_not_count() {
+    let node = Node::new();
+    let created = node.call(
+        "createwallet",
+        json!({ "wallet_name": "\u{feff}shop \r", "passphrase": "p \r\n" }),
+    );
+    assert_eq!(created["name"], "shop");
+    let shop = |method, params| node.wallet_call("shop%0D", method, params);
+    shop("walletpassphrase", json!(["p ", 1]));
+    let address = shop("getnewaddress", json!(["sales\r"]));
+    let address = address.as_str().unwrap();
+    let block = node.call("generatetoaddress", json!([1, format!("{address}\r")]))[0].take();
+    node.call(
+        "getblockheader",
+        json!([format!("{}\r", block.as_str().unwrap())]),
+    );
+    assert!(shop("getaddressesbylabel", json!(["sales"]))[address].is_object());
+    node.call("unloadwallet", json!(["shop\n"]));
+
+    // Release 0.5.0 kept the blank at the end of a name.
+    crate::wallet::Wallet::create(node.dir.path().join("wallets/shop .json"), None).unwrap();
+    assert_eq!(node.call("loadwallet", json!(["shop "]))["name"], "shop ");
+}

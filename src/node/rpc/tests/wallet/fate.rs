@@ -304,3 +304,100 @@ fn wallet_that_was_only_read_can_be_replaced_and_loaded() {
     node.call("loadwallet", json!(["shop"]));
     assert_eq!(balance(), Some(0.0));
 }
+
+#[test]
+fn wallet_that_was_only_read_shows_the_files_that_are_copied_over_it() {
+    let node = Node::like_dev();
+    node.call("generatetoaddress", json!([1, node.open_shop()]));
+    node.balance_text("shop");
+    let (old, new) = (node.dir.path().join("old"), node.dir.path().join("new"));
+    let back_up = |dir| {
+        std::fs::create_dir(dir).unwrap();
+        node.wallet_call("shop", "backupwallet", json!([dir]));
+    };
+    back_up(&old);
+    let later = json!({ "outputs": { EXTERNAL: 1 }, "options": { "locktime": 100 } });
+    node.wallet_call("shop", "send", later);
+    back_up(&new);
+    node.call("unloadwallet", json!(["shop"]));
+    let wallets = node.dir.path().join("wallets");
+    std::fs::remove_file(wallets.join("shop.json.sent")).unwrap();
+    for (dir, files, payments) in [(&old, 2, 0), (&new, 3, 1)] {
+        let copies: Vec<_> = std::fs::read_dir(dir).unwrap().flatten().collect();
+        assert_eq!(copies.len(), files, "a backup has no lock file");
+        for file in copies {
+            std::fs::copy(file.path(), wallets.join(file.file_name())).unwrap();
+        }
+        node.context
+            .wallet
+            .sync(&node.context.wallet_context(), false);
+        let listed = node.wallet_call("shop", "listpayments", json!([]));
+        assert_eq!(listed["payments"].as_array().unwrap().len(), payments);
+    }
+}
+
+#[test]
+fn receipt_from_the_oldest_reward_of_a_long_branch_is_lost() {
+    let node = Node::new();
+    node.mine_to_wallet("", 1);
+    let receipt = node.wallet_call("", "sendtoaddress", json!([node.open_shop(), 5]));
+    node.mine_elsewhere(1_100);
+    node.balance_text("shop");
+    node.call(
+        "invalidateblock",
+        json!([node.call("getblockhash", json!([1]))]),
+    );
+    assert!(node.state_of("shop", &receipt).starts_with("lost"));
+}
+
+#[test]
+fn erased_fee_bump_is_replaced_by_the_original_that_still_waits() {
+    let node = Node::like_dev();
+    node.mine_to_wallet("", 1);
+    let young = node.call("getnewaddress", json!([]));
+    let young = node.call("generatetoaddress", json!([1, young]))[0].take();
+    // The payment has no change, so the bump adds the young reward.
+    let coin = node
+        .default_coins()
+        .into_iter()
+        .find(|it| it["confirmations"] == 2)
+        .unwrap();
+    let inputs = json!([{ "txid": coin["txid"], "vout": 0 }]);
+    let options = json!({ "locktime": 2, "inputs": inputs });
+    let old = node.call(
+        "send",
+        json!({ "outputs": { EXTERNAL: 50 }, "options": options }),
+    )["txid"]
+        .take();
+    let bump = node.call("bumpfee", json!([old]))["txid"].take();
+    node.call("invalidateblock", json!([young]));
+    assert!(node.state_of("", &old).starts_with("waiting"));
+    assert_eq!(node.call("getpayment", json!([bump]))["replaced_by"], old);
+}
+
+#[test]
+fn cancelled_payment_is_dropped_if_its_replacement_is_erased() {
+    let node = Node::like_dev();
+    let own = node.mine_to_wallet("", 2);
+    let old = node.send_away(50)["txid"].take();
+    let outputs = json!([{ own.as_str().unwrap(): 60 }]);
+    node.call("bumpfee", json!([old, { "outputs": outputs }]));
+    node.fork_at(2);
+    let state = node.state_of("", &old);
+    assert!(
+        state.starts_with("dropped: you have replaced it"),
+        "{state}"
+    );
+}
+
+#[test]
+fn failed_payments_are_named_only_until_one_has_been_repeated() {
+    let node = Node::like_dev();
+    node.mine_to_wallet("", 1);
+    node.send_away(7);
+    let last = node.send_away(7)["txid"].take();
+    node.fork_at(1);
+    node.mine_to_wallet("", 1);
+    assert_eq!(node.send_away(7)["earlier"], json!([last]));
+    assert_eq!(node.send_away(7)["earlier"], json!([]));
+}

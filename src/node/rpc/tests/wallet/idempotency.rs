@@ -96,3 +96,63 @@ fn equal_order_with_the_coins_of_a_lost_one_does_not_pay_both() {
     assert!(node.state_of("", &first).starts_with("lost"));
     assert_eq!(node.call("getpayment", json!([bump]))["id"], "b");
 }
+
+#[test]
+fn blanks_and_line_ends_around_a_key_do_not_count() {
+    let node = Node::like_dev();
+    node.mine_to_wallet("", 1);
+    let txid = node.call("sendtoaddress", order(1, "\u{feff}order 1\r"));
+    for id in ["order 1", " order 1\r\n"] {
+        assert_eq!(node.call("sendtoaddress", order(1, id)), txid);
+        let listed = node.call("listpayments", json!({ "id": id }));
+        assert_eq!(listed["payments"][0]["id"], "order 1");
+    }
+    assert_ne!(node.call("sendtoaddress", order(1, "order  1")), txid);
+}
+
+#[test]
+fn new_key_is_advised_only_once_the_loss_is_deep() {
+    let node = Node::like_dev();
+    let advises = || {
+        let error = &node.request_at("/", "sendtoaddress", order(1, "a"))["error"];
+        assert_eq!(error["code"], -4);
+        error["message"].to_string().contains("new ID")
+    };
+    node.mine_to_wallet("", 1);
+    node.call("sendtoaddress", order(1, "a"));
+    let block = node.fork_at(1);
+    node.mine_elsewhere(4);
+    assert!(!advises());
+    node.mine_elsewhere(2);
+    assert!(advises());
+    node.return_to(&block);
+    node.mine_elsewhere(20);
+    assert!(!advises(), "it is dropped, but valid");
+}
+
+#[test]
+fn repeat_gets_no_verdict_from_a_partial_chain() {
+    let (old, new) = (Node::like_dev(), Node::like_dev());
+    old.mine_to_wallet("", 1);
+    let txid = old.call("sendtoaddress", order(1, "a"));
+    old.mine_elsewhere(10);
+    let copy = old.dir.path().join("copy.json");
+    old.call("backupwallet", json!([copy]));
+    let restored = new.call("restorewallet", json!(["moved", copy]));
+    assert!(restored["warnings"].to_string().contains("payment IDs"));
+    new.wallet_call("moved", "abandontransaction", json!([txid]));
+    let submit = |method, getter| {
+        for height in 1..=11 {
+            let hash = old.call("getblockhash", json!([height]));
+            new.call(method, json!([old.call(getter, json!([hash, false]))]));
+        }
+    };
+    submit("submitheader", "getblockheader");
+    let response = new.request_at("/wallet/moved", "sendtoaddress", order(1, "a"));
+    assert_eq!(response["error"]["code"], -10);
+    submit("submitblock", "getblock");
+    assert_eq!(
+        new.wallet_call("moved", "sendtoaddress", order(1, "a")),
+        txid
+    );
+}
