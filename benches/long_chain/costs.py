@@ -15,12 +15,14 @@ from decimal import Decimal
 from functools import partial
 from pathlib import Path
 
+import unpaid
 from blocks import COIN, Miner
 from datadir import OTHER_ADDRESS, Quarry, check_balance, pay, report
 from nodes import Node, cpu_of, cpu_of_children
 
 REWARDS = 300_000
 PAYMENTS = 5_000
+UNPAID = 1_500
 RUNS = 21
 LONG_RUNS = 3
 
@@ -162,7 +164,7 @@ def starts(quarries: list[Quarry]) -> None:
 
 
 def main() -> None:
-    everything = ["starts", "payments", "rewards", "join", "year"]
+    everything = ["starts", "payments", "unpaid", "rewards", "join", "year"]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--quarry", required=True)
     parser.add_argument("--part", choices=everything, action="append")
@@ -179,6 +181,9 @@ def main() -> None:
             starts(fresh())
         if "payments" in parts:
             payments(fresh(), PAYMENTS // args.shrink)
+        if "unpaid" in parts:
+            for index in range(len(fresh())):
+                unpaid.measure(partial(lambda at: fresh()[at], index), UNPAID // args.shrink)
         if {"rewards", "join", "year"} & set(parts):
             rewards(fresh(), REWARDS // args.shrink, parts)
 

@@ -13,6 +13,7 @@ from ledger import COIN, NOBODY, Chain, Coin
 from network import Network
 from nodes import TIMEOUT, Failure, Node, Wallet, pause, wait_for
 from payment import Payment
+from rollbacks import Rollbacks
 from shop import Shop
 
 WALLET_FILES = ["wallet.json", "wallet.json.sent", "wallet.json.history"]
@@ -42,6 +43,7 @@ class Walk:
         After a healing, it takes a few more steps, whose faults remain for the last phase.
         """
         shop = Shop(self.network, self.random)
+        rollbacks = Rollbacks(shop)
         weights: dict[Callable[[Node], None], int] = {
             self.fork: 6, self.lose_all_coins: 3, self.lower_height: 1, self.mine: 50, self.cut: 10,
             self.pay_in_turn: 10, self.pay_at_once: 60, self.pay_from_address: 5, self.merge: 2,
@@ -49,6 +51,7 @@ class Walk:
             self.pay_on_two_machines: 2, self.interrupt: 1, self.interrupt_stopped: 1, self.kill: 2,
             self.move_wallet: 1, self.restore_phrase: 1, self.pay_a_fee: 10, self.retry: 3,
             shop.bump_fee: 1, shop.redirect: 1, shop.lose_after_restart: 1,
+            rollbacks.reset: 1, rollbacks.restore_snapshot: 1, rollbacks.long_fork: 1,
         }  # fmt: skip
         self.set_up()
         # The fork comes first, while every wallet has old rewards to spare.
