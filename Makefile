@@ -67,9 +67,12 @@ check: lint test-pages test-unit ## Check the formatting, and run the linters an
 # These suites need more than the build does, so `make test` leaves them out.
 FURTHER_SUITES := pages clients peer browser python oracle
 
-test: ## Run the tests that need only the build's tools and Python 3; ARGS="reorg" selects tests by name (tests/README.md)
+# Tests that are selected by name run whole.
+SAMPLE = $(if $(WHOLE)$(ARGS),,QUARRY_TEST_SIZE=sample NEXTEST_PROFILE=sample)
+
+test: ## Run the tests that need only the build's tools and Python 3, with samples of the longest unless WHOLE=1; ARGS="reorg" selects tests by name (tests/README.md)
 	@deploy/setup runner
-	@$(WITH_SUMMARY) --left-out '$(FURTHER_SUITES)' $(NEXTEST) --workspace --tests $(ARGS)
+	@$(SAMPLE) $(WITH_SUMMARY) --left-out '$(FURTHER_SUITES)' $(NEXTEST) --workspace --tests $(ARGS)
 
 # These suites are the tasks test-NAME. Each other suite is a test program of quarry or of quarry-node.
 TASK_SUITES := unit fuzz sim $(FURTHER_SUITES)
@@ -130,7 +133,7 @@ test-fuzz:
 
 test-long: #- Run the long variants of the tests in `make test`
 	@deploy/setup tests browsers
-	QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --run-ignored all _long_variant networks_converge _for_a_year
+	QUARRY_TEST_LEVEL=1 QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --run-ignored all _long_variant networks_converge _for_a_year
 	$(BROWSER_PYTHON) -m pytest tests/browser -m long
 
 test-electrum: #- Run Electrum and ElectrumX against a node, with the recipe of docs/development.md
@@ -156,7 +159,7 @@ check-macos: #- Type-check the program for macOS on Apple silicon
 
 test-all: ## Run `make test` and all other suites, the calibration, the check for macOS, and 5 s of fuzzing per target
 	@deploy/setup tests
-	$(MAKE) test
+	$(MAKE) test WHOLE=1
 	$(MAKE) --jobs 1 $(addprefix test-,$(FURTHER_SUITES))
 	$(MAKE) test-long
 	$(MAKE) test-site
@@ -181,7 +184,7 @@ oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACT
 
 sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (1)
 	@deploy/setup tests
-	QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
+	QUARRY_TEST_LEVEL=1 QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
 	  $(TEST_CARGO) test $(TEST_BUILD) --lib -- --include-ignored --nocapture _converge _for_a_year
 
 calibrate: ## Check the symmetry, intervals and theories of results, in CASES (320) random scenarios from seed FIRST (1)

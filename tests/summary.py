@@ -45,6 +45,8 @@ def summarise(report: Path, left_out: list[str], is_captured: bool) -> None:
         print("\nWith --no-capture, a test that skipped its checks counts as passed.")
     if left_out:
         print("\nLeft out, because they need more tools or time (tests/README.md):")
+        if os.environ.get("QUARRY_TEST_SIZE") == "sample":
+            print("  make test WHOLE=1       the longest tests, and the whole of the large matrices and walks")
         print(f"  make suite SUITE=NAME   one of {', '.join(left_out)}")
         print("  .ci/run                 all those suites, and the linters")
         print("  make test-long          the full sizes and further seeds, which nextest lists as skipped")

@@ -25,3 +25,10 @@ fn limit<T>(shipped: T, small: T) -> T {
     });
     if *IS_SMALL { small } else { shipped }
 }
+
+/// Returns `sample` under `make test`, and `whole` in every other run, as `test_support` does.
+#[cfg(test)]
+fn sized<T>(sample: T, whole: T) -> T {
+    let is_sample = std::env::var("QUARRY_TEST_SIZE").is_ok_and(|size| size == "sample");
+    if is_sample { sample } else { whole }
+}

@@ -118,7 +118,7 @@ fn run_job() -> u64 {
 
 #[test]
 fn parallel_ci_jobs_lose_no_node_and_no_request() {
-    let (count, started) = (setting(COUNT), Instant::now());
+    let (count, started) = (harness::sized(5, setting(COUNT)), Instant::now());
     let [next, requests, failed] = [0; 3].map(AtomicU64::new);
     thread::scope(|scope| {
         for _ in 0..setting(JOBS).max(1) {

@@ -66,7 +66,7 @@ fn network_walk_converges_without_polls_or_penalties() {
         binary: binary.as_deref().unwrap_or(harness::binary()).into(),
         log_filter: variable(LOG),
     };
-    let seeds = setting(FIRST)..setting(FIRST) + setting(SEEDS);
+    let seeds = setting(FIRST)..setting(FIRST) + harness::sized(1, setting(SEEDS));
     let next = AtomicU64::new(seeds.start);
     let job = || {
         let claimed = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
@@ -105,7 +105,12 @@ fn payments_arrive_exactly_once_with_fixed_seeds() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/payments/walk.py");
     let mut walk = harness::command("python3");
     walk.envs([harness::SMALL_LIMITS]);
-    let summary = harness::stdout_of(walk.args(["-B", script, "--quarry", harness::binary()]));
+    // Without payments, the walk has only its last phase.
+    let size: &[&str] = harness::sized(&["--payments=0"], &[]);
+    let summary = harness::stdout_of(
+        walk.args(["-B", script, "--quarry", harness::binary()])
+            .args(size),
+    );
     println!("{summary}");
 }
 

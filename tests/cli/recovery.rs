@@ -188,7 +188,8 @@ fn corruption_of_any_database_file_is_reported_and_repaired() {
         let bytes = fs::read(original.datadir.file("mine/db").join(name)).expect("the path exists");
         for (corruption, content) in corruptions(&original, name, &bytes) {
             made += 1;
-            if name.ends_with(".sst") && !made.is_multiple_of(every) {
+            let is_left_out = name.ends_with(".sst") && !made.is_multiple_of(every);
+            if is_left_out || !made.is_multiple_of(harness::sized(5, 1)) {
                 continue;
             }
             tried += 1;
@@ -242,7 +243,7 @@ fn corruption_of_any_database_file_is_reported_and_repaired() {
     let files = names.len();
     eprintln!("tested {tried} corruptions of {files} files; doctor reported {reported}");
     assert!(
-        files > 10 && reported > 10,
+        files > 10 && reported > harness::sized(2, 10),
         "{reported} corruptions reported in {names:?}"
     );
 }

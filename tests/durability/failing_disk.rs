@@ -12,7 +12,7 @@ use quarry::os::files::unfinished;
 use quarry::primitives::Encode;
 use quarry::wallet::GAP_LIMIT;
 use tempfile::TempDir;
-use test_support::harness::{output_of, text_of};
+use test_support::harness::{output_of, sized, text_of};
 
 use crate::fixtures::{old_chain, wallet_template};
 use crate::support::{DataDir, EXTERNAL_ADDRESS, has_program, mine, setting, skipped, tip};
@@ -185,7 +185,7 @@ fn failed_read_never_yields_a_wrong_result() {
     let datadir = DataDir::copy_of(&old_chain().datadir.path);
     let expected = datadir.assert_consistent("before");
     let (mut failed, mut nth) = (0, 1);
-    let step = setting("QUARRY_TEST_STEP", 6);
+    let step = setting("QUARRY_TEST_STEP", sized(24, 6));
     loop {
         let injection = Injection::new("pread64", "error=EIO", &nth.to_string(), &[]);
         let output = injection.run(&datadir, &["verify-chain", "--json"]);
@@ -296,7 +296,7 @@ fn recovers_from_a_kill_at_each_writing_syscall() {
         (&crashed, &["create-wallet"]),
         (&crashed, &import),
     ];
-    for (template, words) in cases {
+    for &(template, words) in sized(&cases[2..3], &cases) {
         // The height that the killed nodes had acknowledged.
         let last = DataDir::copy_of(&template.path)
             .assert_consistent("before")

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 use test_support::cli::{DataDir, wait_until};
+use test_support::harness::sized;
 
 use super::{CLASS, RunningLab, release_files};
 
@@ -34,9 +35,15 @@ struct StoredLab {
     nodes: Vec<BTreeMap<String, Value>>,
 }
 
+/// The sample is the archive whose name sorts last.
+fn archives() -> Vec<PathBuf> {
+    let all = release_files("datadir-");
+    sized(all.iter().max().cloned().into_iter().collect(), all)
+}
+
 #[test]
 fn released_data_directories_open_with_all_their_data() {
-    for archive in release_files("datadir-") {
+    for archive in archives() {
         let index = DataDir::new();
         extract(&archive, &["expected.json"], index.path());
         let cases = fs::read(index.file("expected.json")).unwrap();
@@ -121,7 +128,7 @@ fn run_scenarios(directory: &str, flags: &[&str]) {
 /// Extracts each archive that has the entry `name` into a directory of its own.
 fn extract_archives_with(name: &str) -> Vec<DataDir> {
     let mut directories = Vec::new();
-    for archive in release_files("datadir-") {
+    for archive in archives() {
         let directory = DataDir::new();
         extract(&archive, &[], directory.path());
         if directory.file(name).exists() {

@@ -4,6 +4,7 @@ mod command;
 mod ports;
 mod process;
 mod procfs;
+mod sample;
 mod skipped;
 mod wait;
 mod watchdog;
@@ -17,5 +18,6 @@ pub use process::{Process, signal};
 pub use procfs::{
     children_cpu, has_exited, peak_resident_kib, process_cpu, process_state, resident_kib,
 };
+pub use sample::sized;
 pub use skipped::skipped;
 pub use wait::{TIMEOUT, holds_within, poll, wait_until};

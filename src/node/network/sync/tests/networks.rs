@@ -60,7 +60,7 @@ fn run(seed: u64, hosts: Option<usize>) -> World {
 /// Covers scenario P17.
 #[test]
 fn networks_converge_for_every_seed() {
-    let (first, count) = (setting(FIRST), setting(SEEDS));
+    let (first, count) = (setting(FIRST), crate::sized(4, setting(SEEDS)));
     let next = AtomicU64::new(first);
     let results = Mutex::new(Results::default());
     let started = Instant::now();
@@ -164,7 +164,7 @@ impl Results {
 /// Covers scenario P17.
 #[test]
 fn regression_seeds_converge() {
-    for seed in [72, 284, 762, 1239] {
+    for seed in [72, 284, 762, 1239].into_iter().take(crate::sized(1, 4)) {
         run(seed, None);
     }
 }
@@ -178,7 +178,7 @@ fn two_hundred_hosts_converge_long_variant() {
 
 #[test]
 fn same_seed_produces_the_same_trace() {
-    for seed in [1, 2, 3] {
+    for seed in 1..=crate::sized(1, 3) {
         let (one, other) = (run(seed, Some(12)), run(seed, Some(12)));
         assert_eq!(one.trace, other.trace, "seed {seed}");
         assert_ne!(one.trace, run(seed + 100, Some(12)).trace);
