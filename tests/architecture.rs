@@ -12,6 +12,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("core/primitives", ""),
     ("core/keys", "primitives"),
     ("core/consensus", "util primitives keys"),
+    ("core/sha256d", "primitives consensus"),
     ("node/wire", ""),
     ("node/http", ""),
     ("node/events", ""),
@@ -67,10 +68,10 @@ const CONFINED: [(&str, &str); 6] = [
 
 /// The only files with `unsafe`: the SIMD kernels.
 const UNSAFE: [&str; 4] = [
-    "node/miner/sha256d/armv8.rs",
-    "node/miner/sha256d/avx2.rs",
-    "node/miner/sha256d/avx512.rs",
-    "node/miner/sha256d/sha_ni.rs",
+    "core/sha256d/armv8.rs",
+    "core/sha256d/avx2.rs",
+    "core/sha256d/avx512.rs",
+    "core/sha256d/sha_ni.rs",
 ];
 
 fn sources(dir: &Path) -> Vec<PathBuf> {

@@ -1,4 +1,4 @@
-//! Bitcoin's formats and the consensus rules, without storage or networking.
+//! Bitcoin's formats, the consensus rules and the nonce scanner, without storage or networking.
 //!
 //! This crate is internal. Only the crate `quarry` has a public API.
 
@@ -7,4 +7,5 @@ pub mod keys;
 #[cfg(unix)]
 pub mod os;
 pub mod primitives;
+pub mod sha256d;
 pub mod util;

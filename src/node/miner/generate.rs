@@ -10,12 +10,12 @@ use quarry_core::primitives::{Amount, Block, BlockHash, Encode, PubkeyHash, Tran
 use quarry_core::util::log;
 
 use super::cpu::{ChunkSize, NonceCursor};
-use super::sha256d::NonceScanner;
 use super::template::{Template, TemplateError, build_template_blocking};
 use crate::chain::{
     BlockAccepted, ChainHandle, ChainReader, Clock, PreparedBlock, ProposalError, SubmitError,
 };
 use crate::mempool::{MempoolHandle, TemplateTx};
+use quarry_core::sha256d::NonceScanner;
 
 /// Number of blocks that can share a timestamp. A block's time must exceed the median of the
 /// previous eleven, and six equal timestamps become that median.

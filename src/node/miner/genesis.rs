@@ -2,7 +2,7 @@
 
 use quarry_core::consensus::ChainSpec;
 
-use super::sha256d::{NonceRange, NonceScanner};
+use quarry_core::sha256d::{NonceRange, NonceScanner};
 
 /// Returns `spec`, whose parameters must be valid, with a nonce that solves its genesis block. The
 /// timestamp advances whenever the nonces are exhausted.

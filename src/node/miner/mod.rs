@@ -10,7 +10,6 @@
 //! | `generate` | blocks on demand |
 //! | `genesis` | the genesis block of a new network |
 //! | `regtest` | automatic blocks, the faucet and reorgs on demand |
-//! | `sha256d` | nonce scanning, with kernels for several instruction sets |
 //! | `cpu` | the mining threads and their controller |
 //! | `stratum` | the Stratum v1 server |
 
@@ -20,7 +19,6 @@ mod cpu;
 mod generate;
 mod genesis;
 mod regtest;
-mod sha256d;
 mod stratum;
 mod template;
 mod template_updater;
@@ -43,9 +41,9 @@ pub use generate::{
     generate_with_options_blocking,
 };
 pub use genesis::mine_genesis;
+pub use quarry_core::sha256d::{Kernel, KernelError, NonceRange, NonceScanner};
 pub use regtest::AutoMining;
 pub(crate) use regtest::{Regtest, RegtestError, ReorgChanges, faucet_payout};
-pub use sha256d::{Kernel, KernelError, NonceRange, NonceScanner};
 pub use stratum::{
     Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,
     check_line, serve as serve_stratum,

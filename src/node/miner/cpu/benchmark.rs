@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::config::ThreadCount;
 use super::duty_cycle::{ChunkSize, NonceCursor};
-use crate::miner::sha256d::{HASHES_PER_NONCE, Kernel, NonceScanner};
+use quarry_core::sha256d::{HASHES_PER_NONCE, Kernel, NonceScanner};
 
 /// The clock by which a hash rate is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

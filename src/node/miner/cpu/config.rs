@@ -8,7 +8,7 @@ use std::thread;
 use quarry_core::primitives::PubkeyHash;
 use serde::{Deserialize, Deserializer, de};
 
-use crate::miner::sha256d::Kernel;
+use quarry_core::sha256d::Kernel;
 
 /// Maximum number of mining threads, more than any CPU runs in parallel. Without a limit, a
 /// mistyped count could exhaust the address space or the OS process table.

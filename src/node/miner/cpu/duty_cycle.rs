@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::config::CpuShare;
-use crate::miner::sha256d::NonceRange;
+use quarry_core::sha256d::NonceRange;
 
 /// Target upper bound on the time between two checks for new work. It bounds the latency of
 /// switching work and of stopping; a check costs tens of nanoseconds.

@@ -14,8 +14,8 @@ use super::config::MinerConfig;
 use super::duty_cycle::{DutyCycle, NonceCursor};
 use super::shared_work::SharedWork;
 use super::workers::Worker;
-use crate::miner::sha256d::Kernel;
 use crate::miner::template::{Template, TemplateError};
+use quarry_core::sha256d::Kernel;
 
 /// A target too hard to be met during a measurement.
 const UNREACHABLE: CompactTarget = CompactTarget(0x1000_ffff);

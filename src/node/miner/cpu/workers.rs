@@ -19,8 +19,8 @@ use tokio::sync::mpsc;
 use super::config::MinerConfig;
 use super::duty_cycle::{ChunkSize, DutyCycle, NonceCursor};
 use super::shared_work::{SharedWork, Work};
-use crate::miner::sha256d::{HASHES_PER_NONCE, Kernel, NonceRange, NonceScanner};
 use crate::miner::template::Template;
+use quarry_core::sha256d::{HASHES_PER_NONCE, Kernel, NonceRange, NonceScanner};
 
 /// Bounds on how far the paced thread hashes ahead of its schedule. Short slices wake it often, and
 /// long ones waste more hashes when the tip changes, so the slice grows with the age of the tip.

@@ -25,10 +25,10 @@ pub(crate) use reorg::ReorgChanges;
 use tokio::sync::watch;
 
 use super::generate::GenerateError;
-use super::sha256d::{NonceRange, NonceScanner};
 use super::template::{Template, TemplateError};
 use crate::chain::{BlockAccepted, ChainHandle, PreparedBlock, SubmitError};
 use crate::mempool::{MempoolHandle, TemplateTx};
+use quarry_core::sha256d::{NonceRange, NonceScanner};
 
 /// How often an operation continues after other miners' blocks got in its way.
 const MAX_RACES: usize = 100;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use quarry_core::primitives::BlockHeader;
+use crate::primitives::BlockHeader;
 use serde::{Deserialize, Deserializer, de};
 
 #[cfg(target_arch = "aarch64")]

@@ -7,7 +7,7 @@
 
 use std::array;
 
-use quarry_core::primitives::{BlockHeader, HEADER_LEN, Target};
+use crate::primitives::{BlockHeader, HEADER_LEN, Target};
 use sha2::block_api::compress256;
 
 /// The initial hash value (FIPS 180-4, 5.3.3).

@@ -18,6 +18,7 @@
 //! | `groups` | double SHA-256 shared by the kernels with hardware SHA instructions |
 //! | `portable`, `avx2`, `avx512`, `sha_ni`, `armv8`, `crate_sha2` | the kernels |
 //!
+//! The module is in this crate, because the unit tests of the node are compiled without optimisation.
 //! Measured hash rates are in `docs/reference/performance.md`.
 
 #[cfg(target_arch = "aarch64")]
@@ -38,13 +39,13 @@ mod sha_ni;
 #[cfg(test)]
 mod tests;
 
+use crate::primitives::{BlockHash, BlockHeader, CompactTarget, MerkleRoot, Target};
 use kernel::ScanFlow;
 pub use kernel::{Kernel, KernelError};
 use prepared::{Prepared, VERSIONS};
-use quarry_core::primitives::{BlockHash, BlockHeader, CompactTarget, MerkleRoot, Target};
 
 /// Number of hashes per nonce: one for each rolled header version.
-pub(super) const HASHES_PER_NONCE: u64 = VERSIONS as u64;
+pub const HASHES_PER_NONCE: u64 = VERSIONS as u64;
 
 /// A range of nonces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,7 +58,8 @@ pub struct NonceRange {
 
 impl NonceRange {
     /// Returns how many nonces a scan of this range covered, given its result.
-    pub(super) fn tried(&self, found: Option<&BlockHeader>) -> u32 {
+    #[doc(hidden)]
+    pub fn tried(&self, found: Option<&BlockHeader>) -> u32 {
         found.map_or(self.count, |header| header.nonce - self.first + 1)
     }
 }
@@ -89,7 +91,8 @@ impl NonceScanner {
     }
 
     /// Like [`NonceScanner::new`], but does not roll the header's version.
-    pub(super) fn with_fixed_version(header: &BlockHeader, target: &Target) -> Self {
+    #[doc(hidden)]
+    pub fn with_fixed_version(header: &BlockHeader, target: &Target) -> Self {
         // The kernels that interleave versions lose most of their speed, so another may be faster.
         let kernel = Kernel::fastest_with(|kernel| Self::unsolvable(kernel).fix_version());
         Self::with_kernel(header, target, kernel).fix_version()
@@ -101,7 +104,8 @@ impl NonceScanner {
     }
 
     /// Creates a scanner with an unreachable target, for benchmarks.
-    pub(super) fn unsolvable(kernel: Kernel) -> Self {
+    #[doc(hidden)]
+    pub fn unsolvable(kernel: Kernel) -> Self {
         let header = BlockHeader {
             version: 1,
             prev_block: BlockHash::ZERO,
@@ -128,7 +132,8 @@ impl NonceScanner {
 
     /// Returns the first solution in `range`, ordered by nonce and then by version, and the number
     /// of hashes up to and including it.
-    pub(super) fn first(&self, range: NonceRange) -> Option<(u64, BlockHeader)> {
+    #[doc(hidden)]
+    pub fn first(&self, range: NonceRange) -> Option<(u64, BlockHeader)> {
         let mut first: Option<(u64, BlockHeader)> = None;
         // Kernels report candidates in no particular order, so the scan never stops early.
         let _ = self.scan(range, |header| {
