@@ -1,4 +1,5 @@
-# For commands that name this file after compose.yaml. Together, the two give the network of ../compose.yaml.
+# What a plain `docker compose up` in the repository's root adds to compose.yaml (see ../.env): three nodes, and a
+# dashboard whose link stays the same. Port 7660 is left to `quarry network`.
 services:
   node:
     deploy:
