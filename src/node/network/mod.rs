@@ -61,6 +61,7 @@ pub use invitation::Invitation;
 pub use spec_fetch::{FetchError, fetch_spec, fetch_spec_on_lan};
 pub use sync_progress::{SyncProgress, SyncStage};
 
+pub(crate) use discovery::may_have_had_peers;
 pub use discovery::{check_peers_file, has_had_peers};
 pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};
 pub(crate) use service::{canonical_peer_address, start};

@@ -35,5 +35,6 @@ pub(super) use observed::Confirmed;
 pub(super) use own_addresses::OwnAddresses;
 pub(super) use peers_file::PEERS_FILE;
 pub(super) use peers_file::PeerStore;
+pub(crate) use peers_file::may_have_had_peers;
 pub use peers_file::{check_peers_file, has_had_peers};
 pub(super) use upnp::Upnp;

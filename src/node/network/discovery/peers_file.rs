@@ -19,6 +19,8 @@ pub(crate) const PEERS_FILE: &str = "peers.json";
 const MAX_ANCHORS: usize = 2;
 /// Maximum file size in bytes; we never write a larger file.
 const MAX_FILE: u64 = 4 << 20;
+/// The extension with which a corrupt file is put aside.
+const DAMAGED: &str = "json.damaged";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct File {
@@ -68,7 +70,7 @@ impl PeerStore {
             Ok(None) => File::default(),
             Err(error) => {
                 log::warn!(path = %path.display(), %error, "the peers file is corrupt; starting with an empty one");
-                let _ = fs::rename(path, path.with_extension("json.damaged"));
+                let _ = fs::rename(path, path.with_extension(DAMAGED));
                 File::default()
             }
         };
@@ -99,11 +101,9 @@ impl PeerStore {
         &mut self.table
     }
 
-    /// Records that the node has a peer. Returns true if it has never had one before.
-    pub(crate) fn record_peer(&mut self) -> bool {
-        let is_first = !std::mem::replace(&mut self.has_had_peers, true);
-        self.changed |= is_first;
-        is_first
+    /// Records that the node has a peer.
+    pub(crate) fn record_peer(&mut self) {
+        self.changed |= !std::mem::replace(&mut self.has_had_peers, true);
     }
 
     /// All tried peers: anchors first, then by most recent successful dial.
@@ -198,6 +198,12 @@ pub fn check_peers_file(path: &Path) -> io::Result<()> {
 /// Returns whether the node of a network directory has ever known a peer.
 pub fn has_had_peers(dir: &Path) -> bool {
     read(&dir.join(PEERS_FILE)).is_ok_and(|file| file.is_some_and(|it| it.has_had_peers()))
+}
+
+/// Like [`has_had_peers`], but also true if a damaged file has lost the answer.
+pub(crate) fn may_have_had_peers(dir: &Path) -> bool {
+    let path = dir.join(PEERS_FILE);
+    has_had_peers(dir) || read(&path).is_err() || path.with_extension(DAMAGED).exists()
 }
 
 fn read(path: &Path) -> io::Result<Option<File>> {
@@ -323,8 +329,11 @@ mod tests {
     fn corrupt_file_is_renamed() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
+        assert!(!may_have_had_peers(dir.path()));
         fs::write(&path, b"{ broken").unwrap();
+        assert!(may_have_had_peers(dir.path()));
         assert!(PeerStore::load(&path).tried().is_empty());
+        assert!(may_have_had_peers(dir.path()));
         assert!(path.with_extension("json.damaged").exists());
     }
 }

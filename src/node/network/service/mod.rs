@@ -174,6 +174,7 @@ impl Service {
                 }
             }
             self.apply_effects();
+            self.discovery.record_first_peer(&mut self.ctx);
             self.hasten(tick.as_mut());
         }
         self.shut_down().await;

@@ -79,9 +79,7 @@ impl Service {
         } else if self.ctx.is_restricted() {
             self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
         }
-        // After a crash too, `send` must know that this network has other nodes.
-        let has_first_peer = self.ctx.peers.counts().0 > 0 && self.discovery.store.record_peer();
-        self.discovery.is_save_due |= self.save_timer.fire(now) || has_first_peer;
+        self.discovery.is_save_due |= self.save_timer.fire(now);
         if self.discovery.is_save_due && !self.discovery.is_saving {
             self.discovery.save(&mut self.ctx);
         }
