@@ -171,19 +171,22 @@ def main() -> None:
     parser.add_argument("--shrink", type=int, default=1, help="divides every size")
     args = parser.parse_args()
     parts = args.part or everything
+    binaries = [it for it in [args.quarry, os.environ.get("QUARRY_BEFORE")] if it]
     with tempfile.TemporaryDirectory() as path:
 
+        def new(binary: str) -> Quarry:
+            return Quarry(binary, Path(tempfile.mkdtemp(dir=path)))
+
         def fresh() -> list[Quarry]:
-            binaries = filter(None, [args.quarry, os.environ.get("QUARRY_BEFORE")])
-            return [Quarry(binary, Path(tempfile.mkdtemp(dir=path))) for binary in binaries]
+            return [new(binary) for binary in binaries]
 
         if "starts" in parts:
             starts(fresh())
         if "payments" in parts:
             payments(fresh(), PAYMENTS // args.shrink)
         if "unpaid" in parts:
-            for index in range(len(fresh())):
-                unpaid.measure(partial(lambda at: fresh()[at], index), UNPAID // args.shrink)
+            for binary in binaries:
+                unpaid.measure(partial(new, binary), UNPAID // args.shrink)
         if {"rewards", "join", "year"} & set(parts):
             rewards(fresh(), REWARDS // args.shrink, parts)
 

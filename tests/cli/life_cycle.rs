@@ -5,6 +5,8 @@ use std::fs;
 use serde_json::{Value, json};
 use test_support::cli::{DataDir, Run, wait_until};
 
+use crate::payment_fate::easy_network;
+
 const NOBODY: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 const UP: &str =
     "up -d --listen 127.0.0.1:0 --rpc-listen 127.0.0.1:0 --explorer-listen 127.0.0.1:0";
@@ -62,6 +64,9 @@ fn wallet_is_right_after_a_reset_and_after_a_peer_has_brought_the_chain_back() {
     let node = join();
     run(&other, "rpc waitforblockheight 111").ok();
     run(&datadir, "reset --yes").fails(1, &["is running"]);
+    wait_until("the peer is recorded", || {
+        datadir.file("regtest/peers.json").exists()
+    });
     drop(node);
 
     let keys = || ["wallet.json", "regtest/node.key"].map(|it| fs::read(datadir.file(it)).unwrap());
@@ -208,7 +213,7 @@ fn reset_starts_over_on_a_network_that_has_never_had_a_peer() {
 
 #[test]
 fn restore_drops_later_ids_until_the_network_or_the_wallet_has_had_a_peer() {
-    let (datadir, other, moved) = (regtest(), regtest(), regtest());
+    let (datadir, other, moved) = (easy_network(), easy_network(), easy_network());
     let order = format!("send --to {NOBODY} --amount 7 --id 1");
     for line in ["mine 101", "snapshot save clean", &order] {
         run(&datadir, line).ok();
@@ -223,9 +228,16 @@ fn restore_drops_later_ids_until_the_network_or_the_wallet_has_had_a_peer() {
     let receipt = run(&datadir, &order).ok();
     run(&datadir, "mine 1").ok();
     run(&other, "rpc waitforblockheight 102").ok();
+    run(&datadir, "stop").ok();
     drop(node);
     assert!(restore().contains("keeps 1 payment ID"));
     run(&datadir, &order).fails(1, &["may still arrive"]);
+    // This conflict is deep, but the peer has the payment.
+    let funds = datadir.json(&["get-balance"])["balance"].take();
+    run(&datadir, &format!("send --to {NOBODY} --amount {funds}")).ok();
+    run(&datadir, "mine 7").ok();
+    run(&datadir, &order).fails(1, &["is lost", "may still arrive"]);
+    restore();
     let _node = join();
     assert_eq!(run(&datadir, &order).ok(), receipt);
 
@@ -235,4 +247,39 @@ fn restore_drops_later_ids_until_the_network_or_the_wallet_has_had_a_peer() {
         .ok();
     run(&moved, "mine 1").ok();
     assert_eq!(moved.json(&["reset", "--yes"])["ids_kept"], true);
+}
+
+#[test]
+fn regtest_fixture_with_a_peer_uses_its_ids_again() {
+    let (datadir, other) = (regtest(), regtest());
+    let order = format!("send --to {NOBODY} --amount 7 --id 1");
+    run(&datadir, "mine 101").ok();
+    run(&datadir, "snapshot save clean").ok();
+    let peer = other.up(&[]);
+    let _node = datadir.up(&["--peer", peer.summary["p2p"].as_str().unwrap()]);
+    run(&other, "rpc waitforblockheight 101").ok();
+    run(&datadir, &order).ok();
+    run(&datadir, "stop").ok();
+    let restored = run(&datadir, "snapshot restore clean");
+    assert!(restored.stderr.contains("drops 1 payment ID"));
+    run(&datadir, &order).ok();
+    assert_eq!(datadir.balance(NOBODY), "7");
+}
+
+#[test]
+fn wait_ends_when_a_restore_removes_its_payment() {
+    let datadir = regtest();
+    run(&datadir, "mine 101").ok();
+    run(&datadir, "snapshot save clean").ok();
+    let _node = datadir.up(&[]);
+    std::thread::scope(|scope| {
+        let send = scope.spawn(|| run(&datadir, &format!("send --to {NOBODY} --amount 7 --wait")));
+        wait_until("the payment is pending", || {
+            datadir.json(&["rpc", "getrawmempool"]) != json!([])
+        });
+        run(&datadir, "snapshot restore clean").ok();
+        send.join()
+            .unwrap()
+            .fails(1, &["no longer has the payment"]);
+    });
 }

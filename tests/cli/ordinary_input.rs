@@ -65,10 +65,10 @@ fn byte_order_mark_is_not_part_of_a_passphrase() {
             &format!("\u{feff}{}", PHRASE.replace(' ', ",\r\n")),
         )
         .ok();
-    let marked = quarry::wallet::Wallet::open(datadir.file("wallet.json"))
-        .expect("a wallet")
-        .unlock("\u{feff}secret");
-    assert!(marked.is_err(), "the mark was stored");
+    let mut wallet = quarry::wallet::Wallet::open(datadir.file("wallet.json")).expect("a wallet");
+    for passphrase in ["secret", "\u{feff}secret"] {
+        wallet.unlock(passphrase).expect("the mark does not count");
+    }
     let piped = "echo secret | \"$quarry\" --passphrase-file /dev/stdin wallet phrase";
     assert_eq!(datadir.shell(piped).ok(), PHRASE);
     let spaced = datadir.shell(&piped.replace("secret", "'secret '"));

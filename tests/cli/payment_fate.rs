@@ -9,7 +9,7 @@ use test_support::cli::{DataDir, Node, Run, wait_until};
 const NOBODY: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 /// A data directory on `regtest`'s rules, but with `dev`'s maturity.
-fn easy_network() -> DataDir {
+pub(crate) fn easy_network() -> DataDir {
     let datadir = DataDir::new();
     let spec = datadir.run(&["--chain", "regtest", "chain", "show"]).ok();
     let spec = spec.replace("coinbase_maturity = 100", "coinbase_maturity = 1");

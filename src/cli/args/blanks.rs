@@ -15,10 +15,12 @@ fn split(argument: &str) -> (&str, &str) {
     argument.split_at(equals.map_or(0, |at| at + 1))
 }
 
-/// Trims each argument, unless it is the path of an existing file.
+/// Trims each argument, unless it is the path of an existing file, or a value that would become a flag.
 pub(super) fn trimmed(arguments: &[OsString]) -> Vec<OsString> {
     let exists = |value: &str| expand_home(Path::new(value), Path::new("")).exists();
+    let becomes_flag = |text: &str| !text.starts_with('-') && trim(text).starts_with('-');
     let trim_one = |argument: &OsString| match argument.to_str().map(split) {
+        Some(("", value)) if becomes_flag(value) => argument.clone(),
         Some((flag, value)) if trim(value) != value && !exists(value) => {
             [flag, trim(value)].concat().into()
         }
@@ -87,11 +89,11 @@ mod tests {
 
     #[test]
     fn rpc_parameters_reach_the_node_as_typed() {
-        let args = read(&["rpc", "walletpassphrasechange\r", "p ", " p", "--wait\r"]);
+        let args = read(&["rpc", "walletpassphrasechange\r", "p ", " -p", "--wait\r"]);
         let Command::Rpc(rpc) = args.command else {
             panic!("rpc")
         };
         assert_eq!(rpc.method, "walletpassphrasechange");
-        assert_eq!(rpc.params, ["p ", " p"]);
+        assert_eq!(rpc.params, ["p ", " -p"]);
     }
 }

@@ -266,16 +266,27 @@ fn sentence(payment: &PaymentEntry) -> String {
     )
 }
 
-/// Returns the payment's state, unless that is a failure which the node's next blocks may disprove.
-fn known_state(wallet: &WalletClient<'_>, txid: Txid) -> CliResult<Option<PaymentEntry>> {
-    let query = || wallet.query::<PaymentEntry>("getpayment", json!([txid]));
-    let payment = query()?;
-    if !payment.state.has_failed() {
-        return Ok(Some(payment));
+/// What the wallet knows about a payment.
+enum Finding {
+    State(Box<PaymentEntry>),
+    /// A reset or the restore of a snapshot has removed it from the wallet.
+    Forgotten,
+    /// It has failed or is forgotten, but the node's next blocks may bring it back.
+    Undecided,
+}
+
+fn look_up(wallet: &WalletClient<'_>, txid: Txid) -> CliResult<Finding> {
+    let query = || match wallet.call("getpayment", json!([txid])) {
+        Ok(payment) => Ok(Finding::State(payment)),
+        Err(error) if error.code() == Some(code::INVALID_ADDRESS_OR_KEY) => Ok(Finding::Forgotten),
+        Err(error) => Err(wallet.failure(error)),
+    };
+    match query()? {
+        Finding::State(payment) if !payment.state.has_failed() => Ok(Finding::State(payment)),
+        _ if wallet.chain()?.sync.is_some_and(|sync| sync.is_partial()) => Ok(Finding::Undecided),
+        // The download may have ended since the first query.
+        _ => query(),
     }
-    // The download may have ended since the first query.
-    let is_partial = wallet.chain()?.sync.is_some_and(|sync| sync.is_partial());
-    (!is_partial).then(query).transpose()
 }
 
 /// Waits until the payment, or its fee bump, has `wanted` confirmations or has failed, or until a signal
@@ -298,20 +309,25 @@ fn wait<'a>(
     let mut was_unknown = false;
     while !interrupts.is_pending() {
         let txid = receipt.txid;
-        match known_state(&wallet, txid) {
-            Ok(None) => {
+        match look_up(&wallet, txid) {
+            Ok(Finding::Forgotten) => {
+                return Err(CliError::Failure(format!(
+                    "the wallet no longer has the payment {txid}, as after a reset or a restore"
+                )));
+            }
+            Ok(Finding::Undecided) => {
                 if !std::mem::replace(&mut was_unknown, true) {
                     bar.suspend(|| out.note("note: waiting until the node has its peers' blocks"));
                 }
             }
-            Ok(Some(payment)) => {
+            Ok(Finding::State(payment)) => {
                 is_reachable = true;
                 bar.set_position(payment.confirmations.into());
                 if let Some(fee) = payment.fee.filter(|_| wallet.has_node()) {
                     receipt.fee = json!(fee);
                 }
                 let before = receipt.state.take().and_then(|it| it.reason);
-                let payment = receipt.state.insert(payment);
+                let payment = receipt.state.insert(*payment);
                 if payment.state.has_failed() {
                     return Err(CliError::Failure(sentence(payment)));
                 }

@@ -330,12 +330,7 @@ impl Snapshots {
         has_had_peers: bool,
     ) -> Result<Snapshot> {
         let manifest = self.verify(name, spec)?;
-        let warnings = wallets::check(
-            self.data_dir(),
-            &self.path(name)?,
-            spec.chain_id(),
-            has_had_peers,
-        )?;
+        let warnings = wallets::check(self.data_dir(), &self.path(name)?, spec, has_had_peers)?;
         let marker = self.dir.join(RESTORING);
         write_atomic(&marker, name.as_bytes(), Readers::AsUsual).map_err(at(&marker))?;
         Ok(Snapshot {
@@ -368,7 +363,7 @@ impl Snapshots {
             files::mirror(&from.join(file), &self.network.join(file))?;
         }
         files::sync(&self.network)?;
-        wallets::roll_back(self.data_dir(), &from, &spec.chain_id(), has_had_peers())?;
+        wallets::roll_back(self.data_dir(), &from, spec, has_had_peers())?;
         files::remove(&self.dir.join(RESTORING))?;
         files::sync(&self.dir)?;
         log::info!(name, "snapshot restored");

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
+use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::create_private_dir_all;
-use quarry_core::primitives::ChainId;
 use quarry_core::util::format::count;
 use quarry_core::util::log;
 
@@ -37,12 +37,17 @@ pub(super) fn save(data_dir: &Path, snapshot: &Path) -> Result<()> {
         .try_for_each(|file| copy(&data_dir.join(file), &snapshot.join(file)))
 }
 
-/// Checks that every wallet opens. Returns the warnings about the payment IDs on `chain` that the
-/// snapshot lacks.
+/// Whether a restore keeps the later payment IDs. On regtest, it is the fixture of a test, which may
+/// restore several nodes and use the IDs again.
+fn keeps_ids(wallet: &Wallet, spec: &ChainSpec, has_had_peers: bool) -> bool {
+    *spec != ChainSpec::regtest() && wallet.must_keep_ids(spec.chain_id(), has_had_peers)
+}
+
+/// Checks that every wallet opens. Returns the warnings about the payment IDs that the snapshot lacks.
 pub(super) fn check(
     data_dir: &Path,
     snapshot: &Path,
-    chain: ChainId,
+    spec: &ChainSpec,
     has_had_peers: bool,
 ) -> Result<Vec<String>> {
     let mut saved = HashMap::new();
@@ -52,12 +57,12 @@ pub(super) fn check(
     let mut warnings = Vec::new();
     for file in wallet_files(data_dir)? {
         let wallet = Wallet::open(data_dir.join(&file))?;
-        let (verb, consequence) = if wallet.must_keep_ids(chain, has_had_peers) {
+        let (verb, consequence) = if keeps_ids(&wallet, spec, has_had_peers) {
             ("keeps", "because a peer may bring the payments back")
         } else {
             ("drops", "so a repeated order pays again")
         };
-        if let ids @ 1.. = wallet.count_ids_since(chain, saved.get(&file)) {
+        if let ids @ 1.. = wallet.count_ids_since(spec.chain_id(), saved.get(&file)) {
             let (file, ids) = (file.display(), count(ids, "payment ID"));
             warnings.push(format!(
                 "{file} {verb} {ids} that the snapshot lacks, {consequence}"
@@ -68,11 +73,11 @@ pub(super) fn check(
 }
 
 /// Brings back the wallets that have been deleted since the snapshot, and resets what every wallet
-/// knows about `chain`. Otherwise wallets would broadcast their later payments again.
+/// knows about the chain. Otherwise wallets would broadcast their later payments again.
 pub(super) fn roll_back(
     data_dir: &Path,
     snapshot: &Path,
-    chain: &ChainId,
+    spec: &ChainSpec,
     has_had_peers: bool,
 ) -> Result<()> {
     let saved_files = wallet_files(snapshot)?;
@@ -96,16 +101,14 @@ pub(super) fn roll_back(
                 copy.display()
             );
         }
-        let keeps_ids = wallet.must_keep_ids(*chain, has_had_peers);
-        wallet.roll_back(chain, saved.as_ref(), keeps_ids)?;
+        let keeps_ids = keeps_ids(&wallet, spec, has_had_peers);
+        wallet.roll_back(&spec.chain_id(), saved.as_ref(), keeps_ids)?;
     }
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use quarry_core::consensus::ChainSpec;
-
     use super::*;
 
     #[test]
@@ -116,8 +119,7 @@ mod tests {
         let saved = Wallet::create(&path, None).expect("writable directory");
         save(&data_dir, &snapshot).expect("writable directory");
         std::fs::remove_file(&path).expect("the file exists");
-        let chain = ChainSpec::regtest().chain_id();
-        roll_back(&data_dir, &snapshot, &chain, false).expect("valid snapshot");
+        roll_back(&data_dir, &snapshot, &ChainSpec::regtest(), false).expect("valid snapshot");
         let restored = Wallet::open(&path).expect("the wallet is back");
         assert_eq!(restored.fingerprint(), saved.fingerprint());
     }

@@ -191,12 +191,19 @@ impl Wallet {
         let lines = lines.filter_ok(|line| line.chain == *chain);
         let (path, id) = (self.path.clone(), self.file.id);
         self.modify_journal(|journal, lock| {
-            let others = History::new(&path, id).lines()?;
-            history.replace(
-                lock,
-                others.filter_ok(|line| line.chain != *chain).chain(lines),
-            )?;
-            journal.replace_chain(lock, *chain, saved.map(|it| &it.journal), keeps_ids)
+            let saved = saved.map(|it| &it.journal);
+            let later = journal.ids_since(*chain, saved).filter(|_| keeps_ids);
+            // A pruned journal no longer has the transactions of the IDs that stay.
+            let later: HashSet<_> = later.map(|key| key.txid).collect();
+            let kept = History::new(&path, id).lines()?.filter_map_ok(|line| {
+                if line.chain == *chain {
+                    line.abandon_among(&later)
+                } else {
+                    Some(line)
+                }
+            });
+            history.replace(lock, kept.chain(lines))?;
+            journal.replace_chain(lock, *chain, saved, keeps_ids)
         })?;
         self.modify(|file, _| {
             let locked = saved.iter().flat_map(|saved| &saved.file.locked_coins);

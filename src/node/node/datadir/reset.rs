@@ -12,7 +12,7 @@ use super::erase::remove;
 use super::lock::DatabaseLock;
 use super::offline::OfflineChain;
 use super::open::in_use;
-use crate::network::has_had_peers;
+use crate::network::may_have_had_peers;
 use crate::storage;
 use crate::wallet::Wallet;
 use crate::wallet_service::{INDEX_DIRECTORY, WalletService};
@@ -22,8 +22,8 @@ impl DataDir {
     /// forget them, with their IDs.
     #[doc(hidden)]
     pub fn reset_keeps_ids(&self, spec: &ChainSpec) -> io::Result<bool> {
-        let (chain, has_had_peers) = (spec.chain_id(), has_had_peers(self.network(spec).path()));
-        Ok(has_had_peers
+        let chain = spec.chain_id();
+        Ok(may_have_had_peers(self.network(spec).path())
             || self
                 .wallets()?
                 .flatten()
@@ -60,8 +60,7 @@ impl DataDir {
         let (chain, keeps_ids) = (spec.chain_id(), self.reset_keeps_ids(spec)?);
         for wallet in self.wallets()? {
             match wallet {
-                Ok(mut wallet) if keeps_ids => wallet.abandon_all(chain)?,
-                Ok(mut wallet) => wallet.roll_back(&chain, None, false)?,
+                Ok(mut wallet) => wallet.abandon_all(chain)?,
                 Err(error) => log::warn!(%error, "cannot abandon the payments of a wallet"),
             }
         }
@@ -76,6 +75,13 @@ impl DataDir {
         // RocksDB removes only its own files.
         storage::destroy(&database)?;
         drop((lock, no_restore));
-        Ok(OfflineChain::open(&network, spec)?.close()?)
+        let genesis = OfflineChain::open(&network, spec)?;
+        // This comes last, so that an interruption cannot leave the payments without their IDs.
+        if !keeps_ids {
+            for mut wallet in self.wallets()?.flatten() {
+                wallet.roll_back(&chain, None, false)?;
+            }
+        }
+        Ok(genesis.close()?)
     }
 }

@@ -8,7 +8,7 @@ use quarry_core::consensus::ChainSpec;
 use super::NetworkDir;
 use super::lock::DatabaseLock;
 use super::open::{OpenError, check_unfinished, in_use};
-use crate::network::has_had_peers;
+use crate::network::may_have_had_peers;
 use crate::snapshot::{Lock, Snapshot, SnapshotError};
 use crate::storage::StorageError;
 
@@ -27,9 +27,10 @@ impl NetworkDir {
         if self.database().is_dir() && DatabaseLock::acquire(&self.database())?.is_none() {
             return Err(in_use(self).into());
         }
-        let snapshot = snapshots.begin_restore(&lock, name, spec, has_had_peers(self.path()))?;
+        let snapshot =
+            snapshots.begin_restore(&lock, name, spec, may_have_had_peers(self.path()))?;
         snapshots
-            .finish_restore(&lock, spec, || has_had_peers(self.path()))
+            .finish_restore(&lock, spec, || may_have_had_peers(self.path()))
             .map_err(|error| {
                 format!(
                     "the restore is unfinished, and the next command that opens the chain \
@@ -44,7 +45,7 @@ impl NetworkDir {
         let snapshots = self.snapshots();
         let finish = |lock| {
             snapshots
-                .finish_restore(&lock, spec, || has_had_peers(self.path()))
+                .finish_restore(&lock, spec, || may_have_had_peers(self.path()))
                 .map(|()| lock)
         };
         snapshots

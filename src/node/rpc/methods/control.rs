@@ -5,6 +5,7 @@ use std::time::Duration;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::os::process::resident_bytes;
+use quarry_core::util::input::trim;
 use serde_json::{Value, json};
 use tracing::{Level, enabled};
 
@@ -147,7 +148,12 @@ pub(crate) static METHODS: &[Method] = &[
 ];
 
 fn help(call: &Call<'_>) -> RpcResult {
-    let Some(name) = call.args.text("command").filter(|name| !name.is_empty()) else {
+    let Some(name) = call
+        .args
+        .text("command")
+        .map(trim)
+        .filter(|name| !name.is_empty())
+    else {
         return Ok(json!(overview()));
     };
     match find(name) {

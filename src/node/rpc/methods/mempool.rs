@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, Encode, OutPoint, Txid};
+use quarry_core::util::input::trim;
 use serde_json::{Map, Value, json};
 
 use crate::mempool::{EntryInfo, ImportOptions, MempoolInfo, OrphanInfo};
@@ -419,7 +420,9 @@ fn savemempool(call: &Call<'_>) -> RpcResult {
 }
 
 fn importmempool(call: &Call<'_>) -> RpcResult {
-    let path = PathBuf::from(call.args.required_text("filepath")?);
+    let typed = call.args.required_text("filepath")?;
+    let path = Some(PathBuf::from(typed)).filter(|it| it.exists());
+    let path = path.unwrap_or_else(|| trim(typed).into());
     let options = call.args.options("options")?;
     let options = ImportOptions {
         use_current_time: options.boolean("use_current_time").unwrap_or(true),

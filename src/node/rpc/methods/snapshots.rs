@@ -4,6 +4,7 @@ use quarry_core::util::input::trim;
 use serde_json::{Value, json};
 
 use crate::chain::SettableClock;
+use crate::network::may_have_had_peers;
 use crate::rpc::ClockChange;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
@@ -93,7 +94,8 @@ fn restoresnapshot(call: &Call<'_>) -> RpcResult {
     } else {
         (ClockChange::Keep, mock_time(call))
     };
-    let has_had_peers = call.wallet_context().peers.has_had_any();
+    let has_had_peers = call.wallet_context().peers.has_any()
+        || (call.context.database.parent()).is_some_and(may_have_had_peers);
     let mut snapshot = snapshots
         .begin_restore(&lock, name, call.context.spec(), has_had_peers)
         .map_err(failure)?;

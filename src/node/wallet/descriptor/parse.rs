@@ -6,6 +6,7 @@ use bip32::{ChildNumber, ExtendedKey, XPrv, XPub};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::{Address, PublicKey, SecretKey};
 use quarry_core::primitives::Script;
+use quarry_core::util::input::trim;
 
 use super::{Descriptor, Extended, Key, KeyCache, KeyOrigin, Single, Versions, Wildcard, checksum};
 
@@ -99,6 +100,7 @@ impl Descriptor {
 
 /// Verifies and removes the checksum, if there is one.
 fn strip_checksum(text: &str) -> Result<&str, DescriptorError> {
+    let text = trim(text);
     match text.split_once('#') {
         None => Ok(text),
         Some((body, sum)) => match checksum::of(body) {

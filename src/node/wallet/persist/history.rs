@@ -12,6 +12,7 @@
 //!   Whatever else a power loss removes is recorded again from the
 //!   chain, the mempool or the journal, if it is still there.
 
+use std::collections::HashSet;
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ use std::sync::Arc;
 
 use itertools::Itertools;
 use quarry_core::os::files::{AtomicFile, Readers};
-use quarry_core::primitives::{ChainId, Decode, Encode, PubkeyHash, Transaction, sha256};
+use quarry_core::primitives::{ChainId, Decode, Encode, PubkeyHash, Transaction, Txid, sha256};
 use quarry_core::util::log;
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +49,16 @@ pub(crate) struct Line {
 }
 
 impl Line {
+    /// Returns the line as abandoned if its transaction is one of `txids`.
+    pub(crate) fn abandon_among(mut self, txids: &HashSet<Txid>) -> Option<Self> {
+        if txids.is_empty() {
+            return None;
+        }
+        let tx = Transaction::from_bytes(&hex::decode(&self.tx).ok()?).ok()?;
+        self.abandoned = true;
+        txids.contains(&tx.txid()).then_some(self)
+    }
+
     /// Decodes the line. Returns `None` if the transaction is malformed.
     pub(crate) fn record(self) -> Option<TxRecord> {
         Some(TxRecord {

@@ -123,7 +123,7 @@ pub(crate) static METHODS: &[Method] = &[
 fn addnode(call: &Call<'_>) -> RpcResult {
     let node = trim(call.args.required_text("node")?);
     let network = network(call)?;
-    match call.args.required_text("command")? {
+    match trim(call.args.required_text("command")?) {
         "add" => {
             let added = call.runtime.block_on(network.add_peer(node));
             if !added.map_err(|error| RpcError::invalid_parameter(error.to_string()))? {
@@ -215,7 +215,7 @@ fn setban(call: &Call<'_>) -> RpcResult {
     let invalid = |message: String| RpcError::new(code::CLIENT_INVALID_IP_OR_SUBNET, message);
     let text = trim(call.args.required_text("subnet")?);
     let target: BanTarget = text.parse().map_err(|_| invalid(no_ban_target(text)))?;
-    match call.args.required_text("command")? {
+    match trim(call.args.required_text("command")?) {
         "add" => {
             let now = call.context.now();
             let time: u64 = call.args.integer("bantime")?.unwrap_or(0);

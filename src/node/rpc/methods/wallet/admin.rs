@@ -399,17 +399,11 @@ fn restorewallet(call: &Call<'_>) -> RpcResult {
     }
     let mut wallet = Wallet::restore_file(path, copy)?;
     begin_addresses(call, &mut wallet)?;
-    let has_ids = wallet.payment_ids().iter().next().is_some();
     let loaded = call.context.wallet.load(name, wallet)?;
     update_startup_list(call, name)?;
-    let mut response = json!({ "name": loaded.name() });
-    if has_ids {
-        response["warnings"] = json!([
-            "A backup lacks the payment IDs that were used after it was made. Repeating such an \
-             order pays again."
-        ]);
-    }
-    Ok(response)
+    let warning = "A backup lacks the payment IDs that were used after it was made. Repeating such \
+                   an order pays again.";
+    Ok(json!({ "name": loaded.name(), "warnings": [warning] }))
 }
 
 fn keypoolrefill(call: &Call<'_>) -> RpcResult {
