@@ -68,7 +68,7 @@ check: lint test-pages test-unit ## Check the formatting, and run the linters an
 FURTHER_SUITES := pages clients peer browser python oracle
 
 # Tests that are selected by name run whole.
-SAMPLE = $(if $(WHOLE)$(ARGS),,QUARRY_TEST_SIZE=sample NEXTEST_PROFILE=sample)
+SAMPLE = $(if $(filter-out 0,$(WHOLE))$(ARGS),,QUARRY_TEST_SIZE=sample NEXTEST_PROFILE=sample)
 
 test: ## Run the tests that need only the build's tools and Python 3, with samples of the longest unless WHOLE=1; ARGS="reorg" selects tests by name (tests/README.md)
 	@deploy/setup runner
@@ -133,7 +133,7 @@ test-fuzz:
 
 test-long: #- Run the long variants of the tests in `make test`
 	@deploy/setup tests browsers
-	QUARRY_TEST_LEVEL=1 QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --run-ignored all _long_variant networks_converge _for_a_year
+	NODE_TESTS_OPT_LEVEL=1 QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --run-ignored all _long_variant networks_converge _for_a_year
 	$(BROWSER_PYTHON) -m pytest tests/browser -m long
 
 test-electrum: #- Run Electrum and ElectrumX against a node, with the recipe of docs/development.md
@@ -184,7 +184,7 @@ oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACT
 
 sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (1)
 	@deploy/setup tests
-	QUARRY_TEST_LEVEL=1 QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
+	NODE_TESTS_OPT_LEVEL=1 QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
 	  $(TEST_CARGO) test $(TEST_BUILD) --lib -- --include-ignored --nocapture _converge _for_a_year
 
 calibrate: ## Check the symmetry, intervals and theories of results, in CASES (320) random scenarios from seed FIRST (1)

@@ -189,7 +189,7 @@ fn corruption_of_any_database_file_is_reported_and_repaired() {
         for (corruption, content) in corruptions(&original, name, &bytes) {
             made += 1;
             let is_left_out = name.ends_with(".sst") && !made.is_multiple_of(every);
-            if is_left_out || !made.is_multiple_of(harness::sized(5, 1)) {
+            if is_left_out || !made.is_multiple_of(harness::sized(4, 1)) {
                 continue;
             }
             tried += 1;

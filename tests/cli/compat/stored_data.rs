@@ -35,10 +35,9 @@ struct StoredLab {
     nodes: Vec<BTreeMap<String, Value>>,
 }
 
-/// The sample is the archive whose name sorts last.
+/// The sample is the latest release.
 fn archives() -> Vec<PathBuf> {
-    let all = release_files("datadir-");
-    sized(all.iter().max().cloned().into_iter().collect(), all)
+    release_files(sized("datadir-db77eff", "datadir-"))
 }
 
 #[test]
