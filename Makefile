@@ -68,7 +68,7 @@ check: lint test-pages test-unit ## Check the formatting, and run the linters an
 FURTHER_SUITES := pages clients peer browser python oracle
 
 # Tests that are selected by name run whole.
-SAMPLE = $(if $(filter-out 0,$(WHOLE))$(ARGS),,QUARRY_TEST_SIZE=sample NEXTEST_PROFILE=sample)
+SAMPLE = $(if $(filter-out 0,$(WHOLE))$(ARGS),,QUARRY_TEST_SIZE=sample NEXTEST_PROFILE=sample PROPTEST_CASES=16)
 
 test: ## Run the tests that need only the build's tools and Python 3, with samples of the longest unless WHOLE=1; ARGS="reorg" selects tests by name (tests/README.md)
 	@deploy/setup runner
