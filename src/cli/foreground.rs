@@ -25,8 +25,7 @@ const MAX_WORKERS: usize = 4;
 const SCREEN_FILTER: &str = "warn,reorg=off,quarry::wallet_service::fate=off";
 
 /// Compose shows the logs of all replicas together, so a mined block gets only its `block connected`.
-/// The end of the miner's first pause would follow the dashboard's link.
-const REPLICA_FILTER: &str = "info,quarry::miner::cpu::controller=warn,quarry::node::mining=warn";
+const REPLICA_FILTER: &str = "info,quarry::miner::cpu::controller=warn";
 
 /// Shutdown timeout of the tokio runtime, after the work has ended.
 const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);

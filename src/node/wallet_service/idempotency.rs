@@ -79,11 +79,10 @@ impl KeyedRequest {
         if db_read(context.reader().transaction(&txid))?.is_some() {
             return Ok(Some(first.clone()));
         }
-        // A reset or a restore abandons the payment, and deletes the headers of the chain that has it.
-        let advice = if fate.is_beyond_return(context) && !open.tx_store.is_abandoned(&txid) {
+        let advice = if fate.is_beyond_return(context, open.tx_store.is_abandoned(&txid)) {
             "a new payment needs a new ID"
         } else {
-            "it may still arrive from a node that has it, so another payment could pay twice"
+            "it may still arrive, so another payment could pay twice"
         };
         let state = fate.to_string();
         Err(Error::IdFailed {

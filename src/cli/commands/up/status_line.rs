@@ -126,8 +126,6 @@ fn external_miners(stratum: &StratumInfo, lost: usize) -> String {
 
 /// A stale block came too late to become the tip. A lost one was replaced in a reorg.
 fn found(blocks: u64, stale: u64, lost: usize) -> String {
-    // The losses include the wallet's blocks from earlier runs, which `blocks` does not count.
-    let lost = blocks.min(lost as u64);
     match (stale, lost) {
         (0, 0) => format!("{blocks} found"),
         (_, 0) => format!("{blocks} found ({stale} stale)"),

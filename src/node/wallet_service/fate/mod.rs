@@ -155,7 +155,7 @@ impl Fate {
     }
 
     /// Whether the payment is lost, and no chain that the node knows is likely to bring it back.
-    pub(super) fn is_beyond_return(self, context: &WalletContext) -> bool {
+    pub(super) fn is_beyond_return(self, context: &WalletContext, is_abandoned: bool) -> bool {
         let deep = context
             .reader()
             .tip()
@@ -166,7 +166,8 @@ impl Fate {
             rivals.is_ok_and(|mut it| it.next().is_none())
         };
         let is_deep = match self {
-            Self::Lost(Loss::Conflict(height, None)) => height <= deep,
+            // A reset or a restore abandons a payment, and deletes the headers of the chain that has it.
+            Self::Lost(Loss::Conflict(height, None)) => height <= deep && !is_abandoned,
             Self::Lost(Loss::RewardErased) => true,
             _ => false,
         };
