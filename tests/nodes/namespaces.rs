@@ -245,6 +245,7 @@ fn new_node_mines_beside_a_closed_one_unless_it_is_a_replica() {
         let status = replica.ok(&["status"]);
         status.contains(":7667 rejects this new node")
             && status.contains("waiting for the node's peers")
+            && replica.log().contains("mining is paused")
     });
     closed.call("setallowedpeers", &["null"]);
     eventually(60, "the replica mines", || {
