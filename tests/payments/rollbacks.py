@@ -4,6 +4,7 @@ import re
 from contextlib import closing
 from dataclasses import replace
 
+from lan import Lan
 from ledger import COIN, NOBODY, Chain
 from network import Network
 from nodes import Failure, Node, Wallet, wait_for
@@ -73,7 +74,8 @@ class Rollbacks:
         """
         path = self.network.new_path(Wallet("long-fork"))
         path.mkdir()
-        with closing(Network(self.network.binary, path, None)) as network:
+        lan = Lan() if self.network.lan else None
+        with closing(Network(self.network.binary, path, lan)) as network:
             node, rival = (network.add(Wallet(name), side) for side, name in enumerate("ab"))
             for each in [node, rival]:
                 spec = each.path / "network.toml"
