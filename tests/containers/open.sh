@@ -48,7 +48,7 @@ eventually() {
 }
 
 has_peers() { [ "$(node "$1" rpc getconnectioncount)" = "$2" ]; }
-is_mining() { [[ $(docker logs "$1" 2>&1) == *"mining resumed"* ]]; }
+is_mining() { [[ $(docker exec "$1" quarry rpc getminingstatus) =~ \"hashrate\":\ [1-9] ]]; }
 
 # keeps CONTAINER: its best chain has the block of the payment.
 keeps() { [[ $(docker exec "$1" quarry rpc getblockheader "$block") =~ \"confirmations\":\ [1-9] ]]; }
