@@ -18,6 +18,7 @@
 //! | `error`, `rule_switch` | rule violations; disabling a rule for mutation tests |
 
 mod block;
+mod coinbase;
 mod compat;
 mod error;
 mod genesis;
@@ -44,6 +45,7 @@ pub use block::{
     BlockEffect, CheckedBlock, ConnectContext, check_block_context_free, check_block_contextual,
     check_hashed_block_context_free, connect_block, height_push,
 };
+pub use coinbase::coinbase;
 #[allow(deprecated)]
 pub use compat::*;
 pub use error::{BlockValidationResult, RuleError};

@@ -1,9 +1,9 @@
 //! Builds a block from a node's template, for a miner outside that node.
 
-use quarry_core::consensus::height_push;
+use quarry_core::consensus::coinbase;
 use quarry_core::primitives::{
-    Amount, Block, BlockHash, BlockHeader, CompactTarget, Decode, MerkleRoot, OutPoint, PubkeyHash,
-    SEQUENCE_FINAL, Script, Target, Transaction, TxIn, TxOut,
+    Amount, Block, BlockHash, BlockHeader, CompactTarget, Decode, MerkleRoot, PubkeyHash, Target,
+    Transaction,
 };
 use quarry_sim::error::LabError;
 use serde::Deserialize;
@@ -53,22 +53,7 @@ impl Template {
 
     fn build(template: &GetBlockTemplate, payout: PubkeyHash, extra_nonce: u64) -> Option<Self> {
         let reward = Amount::from_units(template.coinbasevalue).ok()?;
-        let extra_nonce = extra_nonce.to_le_bytes();
-        let push = [extra_nonce.len() as u8];
-        let script = [&height_push(template.height)[..], &push, &extra_nonce].concat();
-        let mut transactions = vec![Transaction {
-            version: 2,
-            inputs: vec![TxIn {
-                previous_output: OutPoint::NULL,
-                script_sig: Script::from(script),
-                sequence: SEQUENCE_FINAL,
-            }],
-            outputs: vec![TxOut {
-                value: reward.into(),
-                script_pubkey: Script::p2pkh(&payout),
-            }],
-            lock_time: 0,
-        }];
+        let mut transactions = vec![coinbase(template.height, extra_nonce, reward, &payout)];
         for entry in &template.transactions {
             transactions.push(Transaction::from_bytes(&hex::decode(&entry.data).ok()?).ok()?);
         }

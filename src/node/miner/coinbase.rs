@@ -1,14 +1,10 @@
 //! The coinbase transaction of a template, with space for an extra nonce.
 
-use quarry_core::consensus::height_push;
-use quarry_core::primitives::{
-    Amount, Encode, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut,
-};
+use quarry_core::consensus::coinbase;
+use quarry_core::primitives::{Amount, Encode, PubkeyHash, Script, Transaction};
 
 /// Length of the extra nonce in bytes.
 pub(super) const EXTRA_NONCE_LEN: usize = 8;
-/// Opcode that pushes the extra nonce (`OP_PUSHBYTES_8`).
-const PUSH_EXTRA_NONCE: u8 = 8;
 /// Offset of the scriptSig in the serialized coinbase: after the version, the input count, the null
 /// outpoint and the script length (one byte, because the script is short).
 const SCRIPT_AT: usize = 4 + 1 + 36 + 1;
@@ -28,23 +24,8 @@ pub(super) struct Coinbase {
 impl Coinbase {
     /// Creates a coinbase that pays `reward` to `payout` in the block at `height`.
     pub(super) fn new(height: u32, reward: Amount, payout: PubkeyHash) -> Self {
-        let mut script = height_push(height);
-        script.push(PUSH_EXTRA_NONCE);
-        let extra_nonce_at = SCRIPT_AT + script.len();
-        script.extend_from_slice(&[0; EXTRA_NONCE_LEN]);
-        let tx = Transaction {
-            version: 2,
-            inputs: vec![TxIn {
-                previous_output: OutPoint::NULL,
-                script_sig: Script::from(script),
-                sequence: SEQUENCE_FINAL,
-            }],
-            outputs: vec![TxOut {
-                value: reward.into(),
-                script_pubkey: Script::p2pkh(&payout),
-            }],
-            lock_time: 0,
-        };
+        let tx = coinbase(height, 0, reward, &payout);
+        let extra_nonce_at = SCRIPT_AT + tx.inputs[0].script_sig.len() - EXTRA_NONCE_LEN;
         Self {
             bytes: tx.to_bytes(),
             tx,
@@ -97,6 +78,8 @@ mod tests {
     use proptest::prelude::*;
     use quarry_core::consensus::COINBASE_SCRIPT_LEN;
     use quarry_core::primitives::Decode;
+
+    use quarry_core::consensus::height_push;
 
     use super::*;
 

@@ -4,12 +4,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quarry_core::consensus::{
-    BLOCK_VERSION, ChainSpec, RuleError, SpendContext, check_transaction_inputs, height_push,
+    BLOCK_VERSION, ChainSpec, RuleError, SpendContext, check_transaction_inputs, coinbase,
 };
 use quarry_core::keys::{Address, sign_input};
 use quarry_core::primitives::{
-    Amount, Block, BlockHeader, Coin, Encode, OutPoint, SEQUENCE_FINAL, Script, Transaction, TxIn,
-    TxOut, UncheckedAmount, UtxoView, coins_of,
+    Amount, Block, BlockHeader, Coin, Encode, OutPoint, Transaction, UtxoView, coins_of,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -269,19 +268,7 @@ impl Ledger {
 
     /// Returns the next block's coinbase without the fees. The block's number is its extra nonce.
     fn coinbase(&mut self, miner: usize, height: u32) -> Transaction {
-        let extra_nonce = (self.blocks.len() as u64).to_le_bytes();
-        Transaction {
-            version: 2,
-            inputs: vec![TxIn {
-                previous_output: OutPoint::NULL,
-                script_sig: Script::from([&height_push(height)[..], &[8], &extra_nonce].concat()),
-                sequence: SEQUENCE_FINAL,
-            }],
-            outputs: vec![TxOut {
-                value: UncheckedAmount::from(self.spec.subsidy_at(height)),
-                script_pubkey: Script::p2pkh(&self.wallets.address(miner)),
-            }],
-            lock_time: 0,
-        }
+        let (extra_nonce, reward) = (self.blocks.len() as u64, self.spec.subsidy_at(height));
+        coinbase(height, extra_nonce, reward, &self.wallets.address(miner))
     }
 }
