@@ -3,7 +3,6 @@
 pub(crate) mod keyboard;
 pub(crate) mod output;
 pub(crate) mod passphrase;
-#[cfg(unix)]
 mod phrase_prompt;
 pub(crate) mod progress;
 pub(crate) mod screen;

@@ -176,7 +176,6 @@ pub(crate) fn expect_secret() {
 /// Discards unread terminal input if a secret was expected. The shell would run the rest of a
 /// pasted secret as commands, and save it in its history.
 pub(crate) fn discard_typed_secrets() {
-    #[cfg(unix)]
     if EXPECTS_SECRET.load(Ordering::Relaxed) && super::screen::is_foreground() {
         // A signal may have ended the command while another thread was at a prompt.
         let _ = crossterm::terminal::disable_raw_mode();
@@ -197,7 +196,6 @@ fn prompt_secret(prompt: &str) -> CliResult<Secret> {
 
 /// Reads a line from the terminal without echo. Ctrl-C is intercepted here, because rpassword would
 /// let it terminate the process before the terminal mode is restored.
-#[cfg(unix)]
 fn read_hidden(prompt: &str) -> io::Result<String> {
     use std::io::Write;
 
@@ -231,15 +229,9 @@ fn read_hidden(prompt: &str) -> io::Result<String> {
     text
 }
 
-#[cfg(not(unix))]
-fn read_hidden(prompt: &str) -> io::Result<String> {
-    rpassword::prompt_password(prompt)
-}
-
 /// Sends SIGINT to our process group, as the terminal does for Ctrl-C, so that a calling script is
 /// interrupted too.
 fn interrupt() -> CliError {
-    #[cfg(unix)]
     let _ = rustix::process::kill_current_process_group(rustix::process::Signal::INT);
     CliError::failure("interrupted")
 }
@@ -251,11 +243,8 @@ pub(crate) fn recovery_phrase() -> CliResult<Secret> {
         return input::read_stream(io::stdin(), MAX_PHRASE_BYTES)
             .or_fail_to("read the recovery phrase from standard input");
     }
-    #[cfg(unix)]
-    return match super::phrase_prompt::read(PROMPT) {
+    match super::phrase_prompt::read(PROMPT) {
         Err(error) if error.kind() == INTERRUPTED => Err(interrupt()),
         phrase => phrase.or_fail_to("prompt for the recovery phrase"),
-    };
-    #[cfg(not(unix))]
-    prompt_secret(PROMPT)
+    }
 }

@@ -57,7 +57,6 @@ fn grant(limit: u64, reserved: u64) -> io::Result<u8> {
 }
 
 /// Raises the soft limit to `wanted`, or to the hard limit if that is lower. Returns the new limit.
-#[cfg(unix)]
 pub fn raise_fd_limit(wanted: u64) -> u64 {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
@@ -75,12 +74,6 @@ pub fn raise_fd_limit(wanted: u64) -> u64 {
     } else {
         current
     }
-}
-
-/// Other platforms have no such limit.
-#[cfg(not(unix))]
-pub fn raise_fd_limit(wanted: u64) -> u64 {
-    wanted
 }
 
 #[cfg(test)]

@@ -132,10 +132,7 @@ impl WriteBuffers {
 }
 
 fn max_open_files() -> i32 {
-    #[cfg(unix)]
     let allowed = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-    #[cfg(not(unix))]
-    let allowed: Option<u64> = None;
     let half = allowed.and_then(|allowed| i32::try_from(allowed / 2).ok());
     half.map_or(MAX_OPEN_FILES, |half| half.min(MAX_OPEN_FILES))
 }

@@ -109,16 +109,8 @@ fn hash_for(kernel: Kernel, sample: Duration, base: TimeBase) -> f64 {
 }
 
 /// Returns the CPU time consumed by the calling thread.
-#[cfg(unix)]
 fn thread_cpu_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     // The conversion fails only for negative values, which this clock never returns.
     Duration::try_from(time).unwrap_or_default()
-}
-
-/// Falls back to wall-clock time without a per-thread CPU clock, assuming one core per thread.
-#[cfg(not(unix))]
-fn thread_cpu_time() -> Duration {
-    static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
-    START.elapsed()
 }

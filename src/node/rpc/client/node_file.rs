@@ -1,6 +1,7 @@
 //! `node.json`, which advertises a running node's PID and addresses to local clients.
 
 use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
@@ -16,7 +17,7 @@ pub const NODE_FILE: &str = "node.json";
 struct DirIdentity {
     /// Canonical path. It differs if the directory was moved or is seen through another mount.
     path: String,
-    /// Inode number, on Unix. It is not stable on every file system.
+    /// Inode number. It is not stable on every file system.
     inode: Option<u64>,
 }
 
@@ -24,7 +25,7 @@ impl DirIdentity {
     fn of(data_dir: &Path) -> io::Result<Self> {
         Ok(Self {
             path: fs::canonicalize(data_dir)?.to_string_lossy().into_owned(),
-            inode: inode(&fs::metadata(data_dir)?),
+            inode: Some(fs::metadata(data_dir)?.ino()),
         })
     }
 
@@ -32,16 +33,6 @@ impl DirIdentity {
     fn is(&self, other: &Self) -> bool {
         self.path == other.path || (self.inode.is_some() && self.inode == other.inode)
     }
-}
-
-#[cfg(unix)]
-fn inode(data_dir: &fs::Metadata) -> Option<u64> {
-    Some(std::os::unix::fs::MetadataExt::ino(data_dir))
-}
-
-#[cfg(not(unix))]
-fn inode(_: &fs::Metadata) -> Option<u64> {
-    None
 }
 
 /// The on-disk format.

@@ -12,6 +12,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, Read, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -111,11 +112,10 @@ pub(crate) fn open_checked(
         if !same_file(&metadata, &opened) {
             continue;
         }
-        let is_exposed = |mode: &u32| {
-            mode & OTHER_BITS != 0
-                || mode & GROUP_BITS != 0 && !pod::has_fs_group(&opened, parent_dir(path))
-        };
-        if let Some(mode) = mode(&opened).filter(is_exposed) {
+        let mode = opened.mode() & 0o7777;
+        if mode & OTHER_BITS != 0
+            || mode & GROUP_BITS != 0 && !pod::has_fs_group(&opened, parent_dir(path))
+        {
             return Err(WalletError::WrongMode {
                 path: path.to_owned(),
                 mode,
@@ -339,37 +339,13 @@ fn io_or_missing(action: &'static str, path: &Path, source: io::Error) -> Wallet
     io_error(action, path, source)
 }
 
-#[cfg(unix)]
 fn owner_only(options: &mut OpenOptions) -> &mut OpenOptions {
     std::os::unix::fs::OpenOptionsExt::mode(options, 0o600)
 }
 
-#[cfg(unix)]
-fn mode(metadata: &Metadata) -> Option<u32> {
-    Some(std::os::unix::fs::PermissionsExt::mode(&metadata.permissions()) & 0o7777)
-}
-
 /// Returns whether both refer to the same device and inode.
-#[cfg(unix)]
 pub(crate) fn same_file(one: &Metadata, other: &Metadata) -> bool {
-    use std::os::unix::fs::MetadataExt;
     (one.dev(), one.ino()) == (other.dev(), other.ino())
-}
-
-// On other platforms, the directory's access control list protects the file.
-#[cfg(not(unix))]
-fn owner_only(options: &mut OpenOptions) -> &mut OpenOptions {
-    options
-}
-
-#[cfg(not(unix))]
-fn mode(_: &Metadata) -> Option<u32> {
-    None
-}
-
-#[cfg(not(unix))]
-pub(crate) fn same_file(_: &Metadata, _: &Metadata) -> bool {
-    true
 }
 
 #[cfg(all(test, unix))]
