@@ -2,7 +2,7 @@
 //! runtime.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use quarry_core::util::TokenBucket;
@@ -115,10 +115,7 @@ pub(super) fn set_debug(part: &'static str, debug: bool) {
     let Some(filter) = FILTER.get() else {
         return;
     };
-    let mut debugged = filter
-        .debugged
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let mut debugged = lock(&filter.debugged);
     if debug {
         debugged.insert(part)
     } else {

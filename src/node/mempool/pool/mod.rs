@@ -3,12 +3,13 @@
 mod chain_updates;
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{
     Amount, BlockHash, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid,
 };
+use quarry_core::util::sync::lock;
 
 use super::addresses::AddressDelta;
 use super::admission::{self, ChainView, Validator};
@@ -373,17 +374,13 @@ impl Pool {
     pub fn template(&self, max_bytes: u64, max_sigops: u64) -> TemplateTransactions {
         let template = block_assembly::template(&self.graph, self.tip, max_bytes, max_sigops);
         let bytes = template.transactions.iter().map(|tx| tx.size).sum();
-        let last = self.last_template.lock();
-        *last.unwrap_or_else(PoisonError::into_inner) = Some((template.transactions.len(), bytes));
+        *lock(&self.last_template) = Some((template.transactions.len(), bytes));
         template
     }
 
     /// Returns the transaction count and bytes of the last [`Self::template`].
     pub(super) fn last_template(&self) -> Option<(usize, u64)> {
-        *self
-            .last_template
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.last_template)
     }
 
     /// Returns the transactions that stay out of the mempool until they are submitted by hand.

@@ -461,15 +461,10 @@ impl MempoolHandle {
             .into_iter()
             .map(|tx| TxSubmission::new(tx.into()));
         let (command, response, count) = submit_command(submissions.collect(), source, Mode::Each);
-        match self.commands.send(command).await {
-            Ok(()) => {
-                response
-                    .await
-                    .unwrap_or_else(|_| PackageResult::stopped(count))
-                    .answers
-            }
-            Err(_) => PackageResult::stopped(count).answers,
-        }
+        // A command that cannot be sent is dropped, which ends the wait for its response.
+        let _ = self.commands.send(command).await;
+        let stopped = |_| PackageResult::stopped(count);
+        response.await.unwrap_or_else(stopped).answers
     }
 
     /// Blocking form of [`Self::submit_many`].

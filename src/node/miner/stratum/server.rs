@@ -4,11 +4,12 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
+use quarry_core::util::sync::lock;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
@@ -309,10 +310,7 @@ impl ServerContext {
     fn is_surplus_stale_block(&self, parent: &BlockHash) -> bool {
         let tip = self.chain.reader().tip().hash;
         // Ignoring poison is safe: each update is a single assignment.
-        let mut last_fork_tip = self
-            .last_fork_tip
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut last_fork_tip = lock(&self.last_fork_tip);
         *parent != tip && last_fork_tip.replace(tip) == Some(tip)
     }
 
