@@ -1,20 +1,18 @@
 //! Chain access for commands: over RPC if a node is running, otherwise by opening the database.
 
-use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use itertools::Itertools;
-use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, BlockHash, Decode};
-use quarry_lab::NODES;
-use quarry_node::node::{OfflineChain, OpenError, shell_word};
+use quarry_node::node::{NetworkDir, Occupant, OfflineChain, OpenError};
 use quarry_node::rpc::results::GetBlockchainInfo;
 use quarry_node::rpc::{Client, ClientError};
 use serde_json::{Value, json};
 
-use super::context::{Context, quarry_command};
+use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
+use super::occupant::{self, name_and_flag, other_node_hint};
 
 /// With more, a response with the largest blocks could exceed the limit of the RPC server.
 const BLOCKS_PER_REQUEST: usize = 24;
@@ -176,7 +174,7 @@ impl Backend {
 
 /// Returns the remedy for a missing chain. If the user selected a network, its spec exists already,
 /// so `init-blockchain` is not suggested.
-fn missing_chain_hint(context: &Context) -> String {
+pub(crate) fn missing_chain_hint(context: &Context) -> String {
     if let Some(hint) = other_node_hint(context) {
         return hint;
     }
@@ -184,7 +182,8 @@ fn missing_chain_hint(context: &Context) -> String {
     if context.settings.chain.is_some() {
         return format!("create it with `{up}`");
     }
-    match find_other_network(context, |network| network.join("db/CURRENT").exists()) {
+    let mut stored = context.datadir.networks().filter(NetworkDir::has_chain);
+    match stored.find_map(|it| name_and_flag(it.path())) {
         Some((name, chain)) => {
             format!(
                 "to use the existing '{name}' chain add --chain {chain}, or create a new one with `{up}`"
@@ -199,74 +198,32 @@ fn missing_chain_hint(context: &Context) -> String {
 
 /// Connects to the running node, for commands that have no offline mode.
 pub(crate) fn running_node(context: &Context) -> CliResult<Client> {
-    Client::find(context.network().path()).map_err(|error| match error {
-        ClientError::NotRunning(_) => {
-            let start = || format!("start one with `{}`", context.command("up"));
-            CliError::Failure(format!(
-                "no node is running for network '{}' in {}; {}",
-                context.spec.name,
-                context.datadir.path().display(),
-                other_node_hint(context).unwrap_or_else(start)
-            ))
-        }
-        stale @ ClientError::Stale { .. } => CliError::Failure(format!(
-            "{stale}; if the node was killed, restart it with `{}`",
-            context.command("up")
-        )),
-        other => CliError::failure(other),
+    find_node(
+        context,
+        &format!("; start one with `{}`", context.command("up")),
+    )
+}
+
+/// Connects to the running node, or says what runs in its place. If nothing does, adds `advice`.
+pub(crate) fn find_node(context: &Context, advice: &str) -> CliResult<Client> {
+    let (network, name) = (context.network(), &context.spec.name);
+    Client::find(network.path()).map_err(|error| {
+        let reason = match error {
+            _ if !error.is_offline() => return CliError::failure(error),
+            ClientError::NotRunning(_) => String::new(),
+            _ => format!("{error}\n"),
+        };
+        let advice = match network.occupant() {
+            Some(Occupant::Node(pid)) => {
+                let text = "unless it is stopping, it runs in another container, so run this command there";
+                return CliError::Failure(format!("the node (process {pid}) does not respond; {text}"));
+            }
+            Some(_) => "; a command, or a node that is starting, has the database open".to_owned(),
+            None => occupant::hint(context).map_or(advice.to_owned(), |hint| format!("; {hint}")),
+        };
+        let dir = context.datadir.path().display();
+        CliError::Failure(format!("{reason}no node is running for network '{name}' in {dir}{advice}"))
     })
-}
-
-/// Returns a hint for reaching a running node that the user probably meant, but that uses another
-/// data directory or network than this command.
-pub(crate) fn other_node_hint(context: &Context) -> Option<String> {
-    lab_hint(context).or_else(|| other_network_hint(context))
-}
-
-/// If `quarry network` is running in this data directory, returns a hint for addressing one of its
-/// nodes, each of which has its own data directory. Returns `None` if the user selected a different
-/// chain.
-fn lab_hint(context: &Context) -> Option<String> {
-    let matches = |spec: &ChainSpec| context.settings.chain.is_none() || *spec == context.spec;
-    let mut members = NODES.map(|number| context.lab().node_dir(number));
-    let member = members.find(|member| {
-        let spec = member.chain(None).ok().filter(matches);
-        spec.is_some_and(|spec| Client::find(member.network(&spec).path()).is_ok())
-    })?;
-    let status = quarry_command(&member, "", "status");
-    Some(format!(
-        "`quarry network` is running, and each node has its own data directory: try `{status}`"
-    ))
-}
-
-/// If the user selected no chain and a node of another network is running in this data directory,
-/// returns a hint for addressing that node.
-pub(crate) fn other_network_hint(context: &Context) -> Option<String> {
-    if context.settings.chain.is_some() {
-        return None;
-    }
-    let (name, chain) = find_other_network(context, |network| Client::find(network).is_ok())?;
-    Some(format!(
-        "a node of network '{name}' is running here: add --chain {chain}"
-    ))
-}
-
-/// Finds the first other network in the data directory whose path satisfies `matches`. Returns its
-/// name and the `--chain` value that selects it.
-fn find_other_network(
-    context: &Context,
-    matches: impl Fn(&Path) -> bool,
-) -> Option<(String, String)> {
-    let mut networks = context.datadir.network_paths();
-    let own = context.network();
-    let network = networks.find(|path| path != own.path() && matches(path))?;
-    let name = network.file_name()?.to_string_lossy().into_owned();
-    let chain = match &*name {
-        "dev" | "regtest" => name.clone(),
-        // The database stores the chain spec, so `--chain` accepts its path.
-        _ => shell_word(&network.join("db")),
-    };
-    Some((name, chain))
 }
 
 /// Calls an RPC method of the running node.

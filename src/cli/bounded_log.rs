@@ -17,11 +17,26 @@ const MAX_BYTES: u64 = 10 << 20;
 /// Writes a log line to standard error. If that is one of the files `own`, it is first shortened if
 /// necessary. Any other destination is the user's, and is left alone.
 pub(crate) fn write(own: &[PathBuf], line: &str) {
-    static TURN: Mutex<()> = Mutex::new(());
-    let _turn = lock(&TURN);
+    /// The file that the previous line went to, if that is one of `own`.
+    static LOG: Mutex<Option<(PathBuf, Metadata)>> = Mutex::new(None);
+    let mut log = lock(&LOG);
     // A log that cannot be shortened can still be written.
+    let _ = reopen(own, &mut log);
     let _ = shorten(io::stderr().as_fd(), own, MAX_BYTES);
     let _ = STDERR.write(line.as_bytes());
+}
+
+/// Starts a new file if the log has been renamed or deleted since the previous line, as by logrotate.
+fn reopen(own: &[PathBuf], previous: &mut Option<(PathBuf, Metadata)>) -> io::Result<()> {
+    let current = File::from(io::stderr().as_fd().try_clone_to_owned()?).metadata()?;
+    if let Some(path) = own.iter().find(|path| is_same_file(path, &current)) {
+        *previous = Some((path.clone(), current));
+    } else if let Some((path, _)) = previous.take().filter(|it| it.1.ino() == current.ino()) {
+        let file = File::options().create(true).append(true).open(&path)?;
+        rustix::stdio::dup2_stderr(&file)?;
+        *previous = Some((path, file.metadata()?));
+    }
+    Ok(())
 }
 
 /// Rewrites the file in place, so that open descriptors and `tail -f` keep working.

@@ -148,7 +148,7 @@ impl Context {
         };
         Err(CliError::Failure(format!(
             "{death}\nstart a new one with `{}`, or return to the stored chain and wallets with \
-             `{}`",
+             `{}`, which reports the death a last time",
             self.command("up --ephemeral"),
             self.command("stop")
         )))
@@ -165,6 +165,11 @@ impl Context {
         Ok(format!(
             "the ephemeral node had died; its data is deleted{log}"
         ))
+    }
+
+    /// Fails if a node of the selected network is running.
+    pub(crate) fn require_stopped(&self) -> CliResult {
+        super::occupant::require_stopped(&self.network(), &self.command("stop"))
     }
 
     /// Warns that new keys will not be kept, if that is so.
@@ -286,15 +291,20 @@ pub(crate) fn datadir_and_settings(
         log_format: global.log_format,
         ..own
     };
+    let read = |path: &Path| match NodeSettings::read(path) {
+        Err(error) if global.skips_invalid_settings && path.is_file() => {
+            Output::new(global.json).warn(&error.to_string());
+            Ok(NodeSettings::read_valid_lines(path))
+        }
+        read => read.or_fail(),
+    };
     let file = match &global.config {
         Some(path) => {
             // The paths in the file are resolved against its absolute path.
             check_utf8(&path::absolute(path).or_bad("--config")?).or_bad("--config")?;
-            NodeSettings::read(path).or_fail()?
+            read(path)?
         }
-        None if datadir.settings_file().exists() => {
-            NodeSettings::read(&datadir.settings_file()).or_fail()?
-        }
+        None if datadir.settings_file().exists() => read(&datadir.settings_file())?,
         None => NodeSettings::default(),
     };
     Ok((datadir, flags.or(file)))

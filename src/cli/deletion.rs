@@ -1,6 +1,6 @@
 //! Ends a node or a lab whose directory is deleted, because no command could reach it any more.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
@@ -15,27 +15,26 @@ use super::error::FAILURE;
 /// With more, a node that is started right after the deletion could download the deleted chain.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Exits the process if `dir` is deleted, moved or replaced before `stop` is cancelled.
-pub(super) fn exit_without(dir: PathBuf, stop: CancellationToken) {
-    // While the directory is open, no other one can get its inode number.
-    let Ok((own, open)) = File::open(&dir).and_then(|it| Ok((it.metadata()?, it))) else {
+/// Exits the process if its `lock` file is deleted, moved or replaced before `stop` is cancelled.
+/// The process has that file open, so no other one can get its inode number.
+pub(super) fn exit_without(lock: PathBuf, stop: CancellationToken) {
+    let Ok(own) = fs::metadata(&lock) else {
         return;
     };
     // The node also works without this thread.
     let _ = thread::Builder::new()
         .name("directory".into())
         .spawn(move || {
-            let _open = open;
             while !stop.is_cancelled() {
                 thread::sleep(CHECK_INTERVAL);
-                let is_gone = match fs::metadata(&dir) {
+                let is_gone = match fs::metadata(&lock) {
                     Ok(found) => (found.dev(), found.ino()) != (own.dev(), own.ino()),
                     Err(error) => error.kind() == io::ErrorKind::NotFound,
                 };
                 if is_gone && !stop.is_cancelled() {
                     let _ = crossterm::terminal::disable_raw_mode();
-                    let dir = escape_controls(&dir.to_string_lossy());
-                    let _ = writeln!(io::stderr(), "\nerror: {dir} was deleted or moved");
+                    let lock = escape_controls(&lock.to_string_lossy());
+                    let _ = writeln!(io::stderr(), "\nerror: {lock} was deleted or moved");
                     // A graceful shutdown would write into the directory of the next node.
                     signal_hook::low_level::exit(FAILURE.into());
                 }

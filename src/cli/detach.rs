@@ -25,11 +25,15 @@ use std::time::Duration;
 use quarry_core::os::descriptors::Inherited;
 use quarry_core::os::signals::stop_signals;
 use quarry_core::util::input::escape_controls;
+use quarry_lab::Lab;
+use quarry_node::node::shell_word;
 use rustix::process::{Pid, Signal, kill_process, setsid};
 use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 use signal_hook::flag::register_usize;
 use signal_hook::low_level::emulate_default_handler;
 
+use super::args::GlobalArgs;
+use super::context::{datadir_of, quarry_command, selection_flags};
 use super::error::{CliError, CliResult, Context as _, FAILURE, USAGE};
 use super::term::output::Output;
 
@@ -40,7 +44,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Starts the second process and prints its summary. `what` names it in errors. Unless this returns
 /// success, the second process has exited.
-pub(crate) fn launch(out: Output, what: &str) -> CliResult {
+pub(crate) fn launch(global: &GlobalArgs, what: &str) -> CliResult {
     let caught = Arc::new(AtomicUsize::new(0));
     for signal in stop_signals() {
         let number = usize::try_from(signal).expect("signal numbers are positive");
@@ -62,11 +66,18 @@ pub(crate) fn launch(out: Output, what: &str) -> CliResult {
                 Some(USAGE) => CliError::Usage(String::new()),
                 Some(FAILURE) => CliError::Reported,
                 _ => {
-                    CliError::Failure(format!("the {what} stopped before it was ready ({status})"))
+                    let datadir = datadir_of(global)?;
+                    let log = match what {
+                        "node" => quarry_command(&datadir, &selection_flags(global), "logs"),
+                        _ => format!("cat {}", shell_word(&Lab::new(datadir).log_file())),
+                    };
+                    CliError::Failure(format!(
+                        "the {what} stopped before it was ready ({status}); unless the reason is above, `{log}` may show it"
+                    ))
                 }
             });
         }
-        summary => summary.and_then(|summary| out.line(summary)),
+        summary => summary.and_then(|summary| Output::new(global.json).line(summary)),
     };
     if matches!(result, Ok(()) | Err(CliError::PipeClosed)) {
         return result;

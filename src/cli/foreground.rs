@@ -21,8 +21,9 @@ use super::term::stream;
 /// own threads.
 const MAX_WORKERS: usize = 4;
 
-/// On a screen, reorgs and payments get lines of their own.
-const SCREEN_FILTER: &str = "warn,reorg=off,quarry::wallet_service::fate=off";
+/// On a screen, reorgs, payments and conditions get lines of their own.
+const SCREEN_FILTER: &str =
+    "warn,reorg=off,quarry::wallet_service::fate=off,quarry::network::service::diagnosis=off";
 
 /// Compose shows the logs of all replicas together, so a mined block gets only its `block connected`.
 const REPLICA_FILTER: &str = "info,quarry::miner::cpu::controller=warn";

@@ -27,6 +27,7 @@ mod detach;
 mod error;
 mod foreground;
 mod interrupts;
+mod occupant;
 mod ownership;
 mod published;
 mod term;

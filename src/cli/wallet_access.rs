@@ -9,14 +9,16 @@ use serde_json::json;
 
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
+use super::occupant::lab_hint;
 
 /// Opens the wallet, which must exist.
 pub(crate) fn open(context: &Context) -> CliResult<Wallet> {
     Wallet::open(&context.wallet_file).map_err(|error| match error {
         WalletError::NotFound { path } => CliError::Failure(format!(
-            "no wallet at {}: create one with `{}`",
+            "no wallet at {}: create one with `{}`{}",
             path.display(),
-            context.wallet_command("create-wallet")
+            context.wallet_command("create-wallet"),
+            lab_hint(&context.selected).map_or(String::new(), |it| format!("\n{it}"))
         )),
         other => CliError::failure(other),
     })

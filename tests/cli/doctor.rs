@@ -224,3 +224,35 @@ fn corrupt_node_json_does_not_block_startup() {
         .fails(1, &["node.json", "the file is corrupt"]);
     datadir.up(&["--no-mine"]);
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn file_system_that_cannot_sync_a_directory_is_named() {
+    let datadir = DataDir::new();
+    let shared = |words: &str| {
+        datadir.shell(&format!(
+            "strace -fo /dev/null -e inject=fsync:error=EINVAL -P \"$QUARRY_DATADIR\" \"$quarry\" {words}"
+        ))
+    };
+    if shared("--version").status != 0 {
+        return test_support::harness::skipped("a shared folder", "strace is not installed");
+    }
+    shared("create-wallet").fails(1, &["cannot sync a directory"]);
+    let report = shared("doctor");
+    assert_eq!(report.status, 1, "{report:?}");
+    assert!(
+        report.stdout.contains("file system") && !report.stdout.contains(" up"),
+        "{report:?}"
+    );
+}
+
+#[test]
+fn node_of_another_network_is_named_and_no_second_one_is_advised() {
+    let datadir = DataDir::new();
+    let _node = datadir.up(&["--chain", "regtest"]);
+    let report = datadir.run(&["doctor"]).ok();
+    assert!(
+        report.contains("--chain regtest") && !report.contains(" up"),
+        "{report}"
+    );
+}

@@ -65,7 +65,8 @@ fn wallet_is_right_after_a_reset_and_after_a_peer_has_brought_the_chain_back() {
     run(&other, "rpc waitforblockheight 111").ok();
     run(&datadir, "reset --yes").fails(1, &["is running"]);
     wait_until("the peer is recorded", || {
-        datadir.file("regtest/peers.json").exists()
+        let file = fs::read_to_string(datadir.file("regtest/peers.json"));
+        file.is_ok_and(|text| text.contains("\"has_had_peers\": true"))
     });
     drop(node);
 
@@ -115,6 +116,72 @@ fn node_exits_without_its_directory_and_writes_nothing_into_the_next_one() {
     node.signal("-CONT");
     assert_eq!(node.wait(), Some(1));
     assert!(!datadir.file("regtest/mempool.dat").exists());
+}
+
+#[test]
+fn node_exits_if_only_its_files_are_deleted() {
+    let datadir = regtest();
+    let mut node = datadir.up(&[]);
+    // This is how NFS deletes a file that is open.
+    fs::rename(
+        datadir.file("regtest/db/LOCK"),
+        datadir.file("regtest/db/.nfs1"),
+    )
+    .unwrap();
+    assert_eq!(node.wait(), Some(1));
+}
+
+#[test]
+fn logs_is_about_the_running_node_or_says_that_it_is_not() {
+    let datadir = regtest();
+    run(&datadir, UP).ok();
+    fs::rename(datadir.file("regtest/node.log"), datadir.file("old.log")).unwrap();
+    let hash = run(&datadir, "mine 1").ok();
+    wait_until("the renamed log has a successor", || {
+        let logs = run(&datadir, "logs");
+        logs.stdout.contains(&hash) && logs.stderr.is_empty()
+    });
+    run(&datadir, "down").ok();
+    let _node = datadir.up(&[]);
+    let logs = run(&datadir, "logs");
+    assert!(logs.stderr.contains("has written nothing"), "{logs:?}");
+}
+
+#[test]
+fn typo_in_the_settings_does_not_put_the_node_out_of_reach() {
+    let datadir = DataDir::new();
+    let settings = |more: &str| {
+        fs::write(
+            datadir.file("quarry.toml"),
+            format!("{more}\nchain = 'regtest'\n"),
+        )
+        .unwrap();
+    };
+    settings("");
+    let mut node = datadir.up(&[]);
+    settings("peer=127.0.0.1:19000");
+    run(&datadir, "status").fails(1, &["line 1", "text needs quotes"]);
+    assert!(run(&datadir, "doctor").stdout.contains("running (process"));
+    assert_eq!(run(&datadir, "health").ok(), "healthy");
+    let stopped = run(&datadir, "stop");
+    assert!(stopped.stderr.contains("line 1"), "{stopped:?}");
+    assert_eq!((stopped.status, node.wait()), (0, Some(0)));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn start_that_is_killed_says_where_its_reason_is() {
+    let failed = regtest().shell(&format!("ulimit -c 0; ulimit -f 1; \"$quarry\" {UP}"));
+    failed.fails(1, &["SIGXFSZ", " logs`"]);
+}
+
+#[test]
+fn restart_is_not_taken_for_reset() {
+    let tip = run(&regtest(), "restart").stderr;
+    assert!(
+        tip.contains("quarry down") && !tip.contains("reset"),
+        "{tip}"
+    );
 }
 
 #[test]

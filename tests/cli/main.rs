@@ -4,6 +4,8 @@
 mod bad_input;
 mod clock;
 mod compat;
+#[cfg(target_os = "linux")]
+mod conditions;
 mod development;
 mod doctor;
 #[cfg(target_os = "linux")]

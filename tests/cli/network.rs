@@ -83,7 +83,14 @@ fn partition_forks_the_chain_and_healing_reorgs_it() {
     for command in ["status", "peers", "mine 1", "--chain dev mine 1"] {
         let words: Vec<_> = command.split(' ').collect();
         let alone = network.datadir.run(&words);
-        alone.fails(1, &["`quarry network` is running", "node-1 status`"]);
+        alone.fails(
+            1,
+            &[
+                "`quarry network` is running",
+                "network exec 1 -- status`",
+                "network down`",
+            ],
+        );
     }
     let wallet = network.datadir.file("wallet.json");
     assert!(!wallet.exists(), "a failed `mine` created a wallet");

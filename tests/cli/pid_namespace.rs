@@ -16,8 +16,8 @@ fn in_pid_namespace(program: &str) -> Command {
     command
 }
 
-/// In another PID namespace, `/proc/locks` does not show the lock holder. A reindex that relied on
-/// it would replace the database of a running node.
+/// In another PID namespace, the lock holder has no ID. A reindex that relied on
+/// one would replace the database of a running node.
 ///
 /// Covers scenario D8.
 #[test]
@@ -56,4 +56,23 @@ fn a_database_that_another_container_has_open_is_not_reindexed() {
     drop(lock);
     let (is_done, output) = reindex();
     assert!(is_done, "{output}");
+}
+
+#[test]
+fn node_in_another_container_is_not_taken_for_a_dead_one() {
+    let (datadir, ..) = DataDir::with_network();
+    let other = |words: &str| {
+        datadir.shell(&format!("unshare --net --pid --fork --mount-proc sh -c 'ip link set lo up && \"$quarry\" {words}'"))
+    };
+    if other("--version").status != 0 {
+        return skipped("another container", "unshare needs root");
+    }
+    let _node = datadir.up(&["--no-mine"]);
+    let doctor = other("doctor").ok();
+    assert!(
+        doctor.contains("running (process") && !doctor.contains("killed"),
+        "{doctor}"
+    );
+    other("down").fails(1, &["another container"]);
+    other("reset --yes").fails(1, &["is running"]);
 }

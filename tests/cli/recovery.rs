@@ -505,7 +505,7 @@ fn database_in_use_is_neither_reindexed_nor_verified() {
     let datadir = original.copy();
     let mut node = datadir.up(&["--no-mine"]);
     for words in [["reindex"], ["verify-chain"]] {
-        datadir.run(&words).fails(1, &["process", "rpc stop"]);
+        datadir.run(&words).fails(1, &["process", " stop`"]);
     }
     let run = datadir.run(&["doctor"]);
     assert!(

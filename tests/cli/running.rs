@@ -139,7 +139,7 @@ fn datadir_in_use_is_reported_with_the_process_id() {
     datadir
         .run(&["up", "--no-mine", "--no-mdns"])
         .fails(1, &["in use", &pid]);
-    datadir.run(&["verify-chain"]).fails(1, &[&pid, "rpc stop"]);
+    datadir.run(&["verify-chain"]).fails(1, &[&pid, " stop`"]);
 }
 
 /// `rpc stop` returns only after the node has released its data directory.
@@ -194,7 +194,7 @@ fn omitted_chain_flag_points_to_the_running_node() {
     let _node = datadir.up(&["--chain", "regtest", "--no-mine"]);
     for words in [&["status"][..], &["mine", "1"], &["rpc", "getblockcount"]] {
         let run = datadir.run(words);
-        run.fails(1, &["'regtest' is running here: add --chain regtest"]);
+        run.fails(1, &["'regtest' is running here", "with --chain regtest"]);
     }
     assert!(!datadir.file("dev").exists());
     // An explicit --chain does create the other chain.

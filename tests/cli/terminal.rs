@@ -77,7 +77,7 @@ fn terminal_reports_peers_blocks_payments_and_the_losses_of_a_reorg() {
     watched.run(&["rpc", "bumpfee", &txid]).ok();
     wait_for(&watched, "A payment from you of 2 coins is replaced");
     wait_for(&watched, "at 127.0.0.1 left.");
-    wait_for(&watched, "warning: no peers are connected");
+    wait_for(&watched, "alone: no peers are connected");
 }
 
 #[test]

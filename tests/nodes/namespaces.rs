@@ -222,13 +222,13 @@ fn new_node_mines_beside_a_closed_one_unless_it_is_a_replica() {
     let Some(lan) = Lan::new(2) else {
         return;
     };
+    let mines = |node: &Node| node.call("getminingstatus", &[])["running"] == true;
     let mut closed = lan.node(0, "dev", &["--no-mine", "--allow-peer", "none"]);
     closed.up(&[]);
     let mut node = lan.node(1, "dev", &["--hash-rate", "1"]);
     node.up(&[]);
     eventually(60, "it mines, and says why it is alone", || {
-        node.log().contains("mining resumed")
-            && node.ok(&["status"]).contains("closes the connection")
+        mines(&node) && node.ok(&["status"]).contains("closes the connection")
     });
     node.stop();
     let prefix = [
@@ -245,12 +245,10 @@ fn new_node_mines_beside_a_closed_one_unless_it_is_a_replica() {
         let status = replica.ok(&["status"]);
         status.contains(":7667 rejects this new node")
             && status.contains("waiting for the node's peers")
-            && replica.log().contains("mining is paused")
+            && !mines(&replica)
     });
     closed.call("setallowedpeers", &["null"]);
-    eventually(60, "the replica mines", || {
-        replica.log().contains("mining resumed")
-    });
+    eventually(60, "the replica mines", || mines(&replica));
 }
 
 #[test]

@@ -106,6 +106,9 @@ impl Args {
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct GlobalArgs {
+    /// Whether a typo in the settings file is only a warning.
+    #[arg(skip)]
+    pub(crate) skips_invalid_settings: bool,
     /// Data directory for settings, wallets and chains [default: per platform, such as
     /// ~/.local/share/quarry]
     #[arg(long, global = true, env = "QUARRY_DATADIR", value_name = "DIR")]

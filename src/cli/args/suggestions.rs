@@ -71,10 +71,13 @@ pub(super) fn improve(mut error: Error, command: &Command) -> Error {
     };
     let elsewhere = match word.as_str() {
         "cut" | HEAL => Some(format!("quarry network {word}")),
+        "start" => Some("quarry up".to_owned()),
+        "restart" => Some("quarry down && quarry up".to_owned()),
         word if is_method(word) => Some(format!("quarry rpc {word}")),
         _ => None,
     };
     if let Some(line) = elsewhere {
+        error.remove(ContextKind::SuggestedSubcommand);
         let tip = format!("did you mean '{line}'?").into();
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
     }

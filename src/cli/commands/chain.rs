@@ -37,7 +37,7 @@ fn make_default(context: &Context, name: &str) -> CliResult {
         )));
     };
     if *spec != context.spec {
-        default_network::require_stopped(context)?;
+        context.require_stopped()?;
         default_network::replace(context, spec)?;
     }
     context.out.show(

@@ -6,7 +6,6 @@ use std::{fs, io};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::{Readers, write_atomic};
 use quarry_node::node::DataDir;
-use quarry_node::rpc::Client;
 
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
@@ -22,8 +21,8 @@ fn built_in() -> [ChainSpec; 2] {
 pub(super) fn known(context: &Context) -> impl Iterator<Item = ChainSpec> {
     let datadir = &context.selected;
     let stored = datadir
-        .network_paths()
-        .filter_map(|path| spec_in(datadir, &path));
+        .networks()
+        .filter_map(|it| spec_in(datadir, it.path()));
     [context.spec.clone()]
         .into_iter()
         .chain(built_in())
@@ -47,19 +46,6 @@ fn spec_in(datadir: &DataDir, network: &Path) -> Option<ChainSpec> {
     sources
         .iter()
         .find_map(|source| datadir.chain(Some(source.to_str()?)).ok())
-}
-
-/// Fails if a node of the selected network is running, because later commands would lose it.
-pub(super) fn require_stopped(context: &Context) -> CliResult {
-    if Client::find(context.network().path()).is_ok() {
-        return Err(CliError::Failure(format!(
-            "a node of network '{}' is running in {}: stop it with `{}`, or choose another --datadir",
-            context.spec.name,
-            context.selected.path().display(),
-            context.command("stop")
-        )));
-    }
-    Ok(())
 }
 
 /// Makes `spec` the default instead of the selected network, and says how to return.

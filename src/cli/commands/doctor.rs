@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use crate::cli::args::GlobalArgs;
 use crate::cli::context::{datadir_of, quarry_command, selected_chain, selection_flags};
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::occupant::{lab_hint, network_hint};
 use crate::cli::term::output::Output;
 use crate::cli::term::progress;
 
@@ -17,7 +18,8 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let datadir = datadir_of(global)?;
     let config = global.config.clone();
     let file = config.unwrap_or_else(|| datadir.settings_file());
-    let settings = NodeSettings::read(&file).unwrap_or_default();
+    let settings =
+        NodeSettings::read(&file).unwrap_or_else(|_| NodeSettings::read_valid_lines(&file));
     let choice = selected_chain(global).or(settings.chain);
     let chosen = selection_flags(global);
     let wallet = global
@@ -27,7 +29,7 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     // An invalid wallet name is a usage error, not a finding.
     wallet_file(datadir.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
     let spinner = progress::spinner("Checking");
-    let report = node::examine(
+    let mut report = node::examine(
         &datadir,
         choice.as_deref(),
         wallet,
@@ -36,6 +38,13 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
         &mut |what| spinner.set_message(what.to_owned()),
     );
     spinner.finish_and_clear();
+    let other = || network_hint(&datadir, None).filter(|_| choice.is_none() && !report.is_used);
+    if let Some(hint) = lab_hint(&datadir).or_else(other) {
+        report.facts.push(("Elsewhere", hint));
+        // The user has hardly meant to start a second node.
+        let up = Some(quarry_command(&datadir, &chosen, "up"));
+        report.findings.retain(|finding| finding.mend != up);
+    }
     let verify = quarry_command(&datadir, &chosen, "verify-chain --full");
     out.show(
         || as_json(&report, &verify),
@@ -62,7 +71,7 @@ fn as_json(report: &DoctorReport, verify: &str) -> Value {
                 "level": word(finding.level),
                 "what": finding.what,
                 "why": finding.why,
-                "mend": finding.fix,
+                "mend": finding.mend,
             })
         })
         .collect();
@@ -102,7 +111,7 @@ fn format_text(report: &DoctorReport, verify: &str) -> String {
             finding.what
         ));
         lines.push(format!("  why   {}", finding.why));
-        if let Some(fix) = &finding.fix {
+        if let Some(fix) = &finding.mend {
             lines.push(format!("  fix   {fix}"));
         }
     }

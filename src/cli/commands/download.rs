@@ -3,7 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use quarry_node::network::SyncStage;
+use quarry_node::network::{Condition, SyncStage};
 use quarry_node::rpc::results::GetBlockchainInfo;
 
 use crate::cli::context::Context;
@@ -20,18 +20,21 @@ const UNDELIVERED: &str = "a chain with more work exists, which no peer delivers
 
 /// Says how far the chain is behind, if it is. What the wallet shows is then partial.
 pub(super) fn lag(chain: &GetBlockchainInfo) -> Option<String> {
-    let sync = chain.sync?;
-    let (height, target) = (sync.height, sync.target);
-    Some(match sync.state {
-        SyncStage::Synced => return None,
-        SyncStage::BelowMinimumWork => {
-            "the chain has less work than --minimum-chain-work".to_owned()
-        }
-        _ if height < target => {
-            format!("the chain is downloaded only up to block {height} of {target}")
-        }
-        _ => "a chain with more work is not downloaded yet".to_owned(),
-    })
+    Some(Condition::behind(chain.sync?)?.cause)
+}
+
+/// Prints the node's conditions that are not among those `shown`, which it updates.
+pub(super) fn note_conditions(
+    context: &Context,
+    chain: &GetBlockchainInfo,
+    shown: &mut Vec<Condition>,
+) {
+    let before = std::mem::replace(shown, chain.conditions.clone());
+    for condition in shown.iter().filter(|it| !it.is_in(&before)) {
+        context
+            .out
+            .note(format_args!("note: {}", condition.lines()));
+    }
 }
 
 /// Says why what the wallet shows may differ from what the network knows, as the end of a sentence.
@@ -60,7 +63,7 @@ pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Op
 /// no peer delivers them. Returns the warnings for the receipt.
 pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult<Vec<String>> {
     let (mut delivered_at, mut bar, mut target) = (Instant::now(), None, None);
-    let mut was_syncing = false;
+    let (mut was_syncing, mut conditions) = (false, Vec::new());
     loop {
         let chain = wallet.chain()?;
         let Some(sync) = chain.sync else {
@@ -102,13 +105,13 @@ pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult<Ve
             let text = format!("{reason}; {resume}, or, to pay anyway, {skip}");
             return Err(CliError::Failure(text));
         }
-        if sync.is_behind() {
-            let bar = bar.get_or_insert_with(|| {
-                context
-                    .out
-                    .note(format_args!("note: waiting, because {reason}"));
-                progress::blocks("Downloading", sync.target.into())
-            });
+        let mut note = || note_conditions(context, &chain, &mut conditions);
+        if !sync.is_behind() {
+            note();
+        } else {
+            let bar =
+                bar.get_or_insert_with(|| progress::blocks("Downloading", sync.target.into()));
+            bar.suspend(note);
             bar.set_length(sync.target.into());
             bar.set_position(sync.height.into());
         }

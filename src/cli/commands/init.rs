@@ -9,7 +9,6 @@ use quarry_core::primitives::{MAX_MONEY, unix_now};
 use quarry_core::util::input;
 use quarry_node::miner::mine_genesis;
 use quarry_node::node::{DataDir, NodeSettings, OfflineChain};
-use quarry_node::rpc::Client;
 use serde_json::json;
 
 use crate::cli::args::{GlobalArgs, InitArgs};
@@ -145,12 +144,6 @@ fn check_vacant(datadir: &DataDir, name: &str) -> CliResult {
         }
     }
     // Commands without --chain use `dev` so far, and would lose its node.
-    if Client::find(datadir.network(&ChainSpec::dev()).path()).is_ok() {
-        return Err(CliError::Failure(format!(
-            "a node of network 'dev' is running in {}: stop it with `{}`, or use another --datadir",
-            datadir.path().display(),
-            context::quarry_command(datadir, "", "stop")
-        )));
-    }
-    Ok(())
+    let stop = context::quarry_command(datadir, "", "stop");
+    crate::cli::occupant::require_stopped(&datadir.network(&ChainSpec::dev()), &stop)
 }

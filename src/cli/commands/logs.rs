@@ -2,15 +2,15 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 
 use itertools::Itertools;
-use quarry_node::rpc::Client;
 
-use crate::cli::backend::other_node_hint;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::occupant::note_hint;
 use crate::cli::term::output::Output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -18,21 +18,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Prints the last `tail` lines, or all. With `follow`, it continues until the node has stopped.
 pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> CliResult {
     let network = context.network();
-    let is_running = || {
-        network.lock_holder_pid().is_some()
-            || !Client::find(network.path()).is_err_and(|it| it.is_offline())
-    };
-    if let Some(hint) = other_node_hint(context).filter(|_| !is_running()) {
-        context.out.note(format_args!("note: {hint}"));
+    let is_running = || network.occupant().is_some();
+    if !is_running() {
+        note_hint(context);
     }
     let paths = [network.log_file(), context.datadir.lab_log_file()];
     let Some(path) = paths.iter().find(|path| path.exists()) else {
         return Err(CliError::Failure(format!(
-            "there is no log at {}; only a node that is started with `{}` writes one",
-            paths[0].display(),
-            context.command("up --detach")
+            "there is no log at {}; only a node that is started with --detach writes one, and any other logs to its terminal",
+            paths[0].display()
         )));
     };
+    // A node writes its cookie once, when it starts.
+    let written = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
+    let mut is_earlier = is_running() && written(path) < written(&network.cookie_file());
     let what = format!("read {}", path.display());
     let mut log = Log::new(File::open(path).or_fail_to(&what)?);
     loop {
@@ -44,6 +43,9 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
         let text = text.lines().skip(skipped).join("\n");
         if !text.is_empty() {
             Output::new(false).line(text)?;
+        }
+        if std::mem::take(&mut is_earlier) {
+            context.out.warn("the running node has written nothing to this log; without --detach, it logs to its terminal");
         }
         if is_last {
             return Ok(());

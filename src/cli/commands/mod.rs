@@ -44,16 +44,21 @@ use crate::cli::term::output::Output;
 /// Runs the parsed command.
 pub(super) fn run(args: Args) -> CliResult {
     let Args {
-        global,
+        mut global,
         command,
         warnings,
     } = args;
+    // An edit of the file must not put a running node out of reach.
+    global.skips_invalid_settings = matches!(
+        command,
+        Command::Stop | Command::Down | Command::Health | Command::Logs { .. }
+    );
     for text in &warnings {
         Output::new(global.json).warn(text);
     }
     let caller = match detached_process(&command) {
         Some(what) => match Caller::find() {
-            None => return detach::launch(Output::new(global.json), what),
+            None => return detach::launch(&global, what),
             caller => caller,
         },
         None => None,

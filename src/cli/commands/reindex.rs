@@ -2,10 +2,10 @@
 
 use quarry_core::util::format;
 use quarry_node::node::{self, RebuildError, Rebuilt, shell_word};
-use quarry_node::rpc::Client;
 use serde_json::json;
 
 use super::verify::log_percent;
+use crate::cli::backend::missing_chain_hint;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::term::progress;
@@ -13,13 +13,7 @@ use crate::cli::term::progress;
 /// Rebuilds the database from its stored blocks. Fails if a node is running.
 pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
     let datadir = context.network();
-    if let Ok(client) = Client::find(datadir.path()) {
-        return Err(CliError::Failure(format!(
-            "a running node (process {}) is using the database; stop it first with `{}`",
-            client.node().pid,
-            context.command("rpc stop")
-        )));
-    }
+    context.require_stopped()?;
     let bar = progress::blocks("Reindexing", 0);
     let mut percent = 0;
     let result = node::reindex(&datadir, &context.spec, salvage, &mut |done, total| {
@@ -126,7 +120,7 @@ fn explain(context: &Context, error: RebuildError, salvage: bool) -> CliError {
             context.command("up")
         ),
         RebuildError::Fixed(_) => "nothing was changed".to_owned(),
-        RebuildError::NoChain(_) => format!("to create a chain, run\n  {}", context.command("up")),
+        RebuildError::NoChain(_) => missing_chain_hint(context),
         // A partial new database exists, and the next run resumes from it.
         RebuildError::Target(_) | RebuildError::Io { .. } if datadir.has_unfinished_reindex() => {
             format!(

@@ -5,9 +5,10 @@ use std::io::{self, IsTerminal, Write};
 use quarry_core::util::input::escape_controls;
 use serde_json::json;
 
-use super::default_network::{local_name, require_stopped};
+use super::default_network::local_name;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::occupant::note_hint;
 
 const WITH_PEERS: &str = "The wallets keep their keys and their payment IDs, but abandon their \
                           payments on this chain. Any peer that has the chain will bring it back.";
@@ -15,7 +16,8 @@ const ALONE: &str = "The wallets keep their keys. This network has never had a p
                      forget its payments and their IDs.";
 
 pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
-    require_stopped(context)?;
+    context.require_stopped()?;
+    note_hint(context);
     let name = local_name(context, &context.spec);
     let chain = format!(
         "chain of network '{name}' in {}",

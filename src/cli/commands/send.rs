@@ -306,7 +306,7 @@ fn wait<'a>(
         ));
     }
     let (bar, mut is_reachable) = (progress::count("confirmation(s)"), true);
-    let mut was_unknown = false;
+    let (mut was_unknown, mut conditions) = (false, Vec::new());
     while !interrupts.is_pending() {
         let txid = receipt.txid;
         match look_up(&wallet, txid) {
@@ -360,6 +360,9 @@ fn wait<'a>(
             return Err(CliError::Failure(format!(
                 "the payment {txid} is made, but not confirmed"
             )));
+        }
+        if let Ok(chain) = wallet.chain() {
+            bar.suspend(|| download::note_conditions(context, &chain, &mut conditions));
         }
         sleep(POLL_INTERVAL);
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quarry_core::primitives::{Amount, BlockHash, BlockHeader, Decode, unix_now};
 use quarry_core::util::format;
 use quarry_node::miner::AutoMining;
-use quarry_node::network::SyncProgress;
+use quarry_node::network::{Condition, SyncProgress};
 use quarry_node::node::{Endpoints, OfflineChain};
 use quarry_node::rpc::results::{
     GetAddressBalance, GetBlockchainInfo, GetMempoolInfo, GetMiningInfo, GetMiningStatus,
@@ -50,6 +50,7 @@ struct NodeStatus {
     #[serde(skip)]
     is_restricted: bool,
     warnings: Vec<String>,
+    conditions: Vec<Condition>,
     mempool: usize,
     headers: u32,
     sync: Option<SyncProgress>,
@@ -148,6 +149,7 @@ fn online_status(client: &Client) -> CliResult<Status> {
             why_no_peers: network.why_no_peers,
             invitation: network.invitation,
             warnings: network.warnings,
+            conditions: chain.conditions,
             mempool: mempool.size,
             headers: chain.headers,
             sync: chain.sync,
@@ -202,11 +204,21 @@ fn format_text(context: &Context, status: &Status) -> String {
                     .clone()
                     .map(|text| ("Invitation", text + limit)),
             );
-            rows.push(("Peers", peers(node)));
+            let cause = node
+                .why_no_peers
+                .as_ref()
+                .filter(|_| node.conditions.is_empty());
+            rows.push((
+                "Peers",
+                cause.map_or_else(|| node.peers.to_string(), |it| format!("0 ({it})")),
+            ));
             rows.push(("Mining", mining(node)));
             if let Some(address) = &node.mining_address {
                 let balance = node.mining_balance.map_or(
-                    "`get-balance --address` shows its balance".to_owned(),
+                    format!(
+                        "`{}` shows its balance",
+                        context.command(&format!("get-balance --address {address}"))
+                    ),
                     |it| format!("balance {it}"),
                 );
                 rows.push(("Rewards to", format!("{address} ({balance})")));
@@ -219,25 +231,18 @@ fn format_text(context: &Context, status: &Status) -> String {
         }
     }
     let sync = status.node.as_ref().and_then(|node| node.sync);
-    rows.push(("Height", progress(status.height, sync)));
+    let syncing = sync.filter(|it| it.is_syncing());
+    let progress = syncing.map_or(String::new(), |it| format!("; {it}"));
+    rows.push(("Height", format!("{}{progress}", status.height)));
     rows.push(("Tip", format!("{}, {age}", status.tip)));
-    let warnings = status.node.iter().flat_map(|node| &node.warnings);
-    rows.extend(warnings.map(|warning| ("Warning", warning.to_owned())));
+    let conditions = status.node.iter().flat_map(|node| &node.conditions);
+    let indent = format!("\n{:13}", "");
+    rows.extend(conditions.map(|it| ("Condition", it.lines().replace('\n', &indent))));
     let lines: Vec<_> = rows
         .iter()
         .map(|(name, value)| format!("{name:<12} {value}"))
         .collect();
     lines.join("\n")
-}
-
-/// Formats the number of peers, with the reason for having none unless a warning gives it.
-fn peers(node: &NodeStatus) -> String {
-    match &node.why_no_peers {
-        Some(cause) if !node.warnings.iter().any(|text| text.ends_with(cause)) => {
-            format!("0 ({cause})")
-        }
-        Some(_) | None => node.peers.to_string(),
-    }
 }
 
 /// Describes the CPU miner and the automatic blocks.
@@ -274,41 +279,9 @@ fn miner(miner: &GetMiningStatus) -> String {
     )
 }
 
-/// Formats the block height, with the sync progress if the node is behind.
-fn progress(height: u32, sync: Option<SyncProgress>) -> String {
-    match sync.filter(|sync| sync.is_behind() || sync.undelivered) {
-        Some(sync) => format!("{height}; {sync}"),
-        None => height.to_string(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use quarry_node::network::SyncStage;
-
     use super::*;
-
-    #[test]
-    fn height_shows_sync_progress_while_behind() {
-        assert_eq!(progress(5, None), "5");
-        let shown = |state| {
-            progress(
-                999,
-                Some(SyncProgress {
-                    state,
-                    height: 999,
-                    target: 1_000,
-                    connecting: false,
-                    undelivered: false,
-                }),
-            )
-        };
-        assert_eq!(shown(SyncStage::Synced), "999");
-        assert_eq!(
-            shown(SyncStage::Downloading),
-            "999; syncing blocks, 999 of 1000 (99 %)"
-        );
-    }
 
     #[test]
     fn a_miner_without_an_address_is_off() {

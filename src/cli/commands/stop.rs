@@ -4,12 +4,13 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::os::process::is_running;
-use quarry_node::rpc::{Client, NodeFile};
+use quarry_node::rpc::NodeFile;
 use serde_json::json;
 
-use crate::cli::backend::{call, other_node_hint, running_node};
+use crate::cli::backend::{call, find_node};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
+use crate::cli::occupant::note_hint;
 
 /// How long to wait for the node to exit. The node enforces its own, shorter shutdown timeout.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -34,27 +35,23 @@ pub(super) fn run(context: &Context) -> CliResult {
 
 /// Like [`run`], but succeeds if no node is running, as `docker compose down` does.
 pub(super) fn down(context: &Context) -> CliResult {
-    let network = context.network();
-    let is_offline = || Client::find(network.path()).is_err_and(|it| it.is_offline());
     let start = Instant::now();
     // The node may be starting, or another command may be stopping it.
-    while context.is_ephemeral() || network.lock_holder_pid().is_some() || !is_offline() {
+    while context.is_ephemeral() || context.network().occupant().is_some() {
         let stopped = run(context);
         if stopped.is_ok() || context.is_ephemeral() || start.elapsed() >= TIMEOUT {
             return stopped;
         }
         sleep(POLL_INTERVAL);
     }
-    if let Some(hint) = other_node_hint(context) {
-        context.out.note(format_args!("note: {hint}"));
-    }
+    note_hint(context);
     let text = format!("No node of network '{}' is running.", context.spec.name);
     context.out.show(|| json!({ "stopped": null }), || text)
 }
 
 /// Returns the process ID of the node that it has stopped.
 fn stop_node(context: &Context) -> CliResult<u32> {
-    let client = running_node(context)?;
+    let client = find_node(context, "")?;
     let (pid, holder) = (client.node().pid, context.network().lock_holder_pid());
     call(&client, "stop", json!([]))?;
     wait_for_exit(context, pid, holder).map(|()| pid)

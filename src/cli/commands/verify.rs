@@ -12,15 +12,9 @@ use crate::cli::term::progress;
 /// Compares the stored UTXO set and indexes with values recomputed from the blocks. With `full`,
 /// also revalidates every block.
 pub(super) fn run(context: &Context, full: bool) -> CliResult {
-    let chain = match Backend::find(context, IfMissing::Fail)? {
-        Backend::Offline(chain) => chain,
-        Backend::Online(client) => {
-            return Err(CliError::Failure(format!(
-                "a running node (process {}) is using the database; stop it first with `{}`",
-                client.node().pid,
-                context.command("rpc stop")
-            )));
-        }
+    context.require_stopped()?;
+    let Backend::Offline(chain) = Backend::find(context, IfMissing::Fail)? else {
+        return Err(CliError::failure("a node has just started; stop it first"));
     };
     let consistent = compare(context, &chain, full)?;
     chain.close().or_fail()?;

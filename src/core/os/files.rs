@@ -69,10 +69,8 @@ pub fn create_private_dir(path: &Path) -> io::Result<()> {
     private_dir_builder().create(path)
 }
 
-#[cfg_attr(not(unix), allow(unused_mut, reason = "modes are Unix-only"))]
 fn private_dir_builder() -> fs::DirBuilder {
     let mut builder = fs::DirBuilder::new();
-    #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
     builder
 }
@@ -112,12 +110,9 @@ impl AtomicFile {
         // `create_new` neither follows a symlink nor opens a file that another process just
         // created.
         options.write(true).create_new(true);
-        #[cfg(unix)]
         if readers == Readers::Owner {
             std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
         }
-        #[cfg(not(unix))]
-        let _ = readers;
         let file = options.open(&temp)?;
         // Best effort: on a file system without locks, concurrent writers can corrupt the file.
         let _ = file.try_lock();
@@ -170,15 +165,20 @@ impl Drop for AtomicFile {
     }
 }
 
-#[cfg(unix)]
-fn sync_dir(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
-}
+/// Makes a directory's entries durable. Fails as `Unsupported` if its file system cannot do that.
+pub fn sync_dir(dir: &Path) -> io::Result<()> {
+    use io::ErrorKind::{InvalidInput, Unsupported};
 
-// Other platforms cannot open a directory as a file.
-#[cfg(not(unix))]
-fn sync_dir(_: &Path) -> io::Result<()> {
-    Ok(())
+    match File::open(dir)?.sync_all() {
+        Err(error) if matches!(error.kind(), InvalidInput | Unsupported) => {
+            let text = format!(
+                "the file system of {} cannot sync a directory ({error}); choose one on a local disk",
+                dir.display()
+            );
+            Err(io::Error::new(Unsupported, text))
+        }
+        other => other,
+    }
 }
 
 #[cfg(test)]

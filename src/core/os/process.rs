@@ -14,7 +14,7 @@ pub const URL_OPENER: &str = if cfg!(target_os = "macos") {
     "xdg-open"
 };
 
-pub(super) fn has_procfs() -> bool {
+fn has_procfs() -> bool {
     Path::new("/proc/self").exists()
 }
 

@@ -1,6 +1,7 @@
 //! Human-readable formatting of durations, sizes, rates and counts.
 
 use std::fmt::Display;
+use std::path::Path;
 
 /// Formats seconds as `5 s`, `3 min 20 s`, `2 h 5 min` or `3 d 4 h`.
 pub fn duration(seconds: u64) -> String {
@@ -89,6 +90,17 @@ pub fn significant(value: f64, decimals: usize, digits: usize) -> String {
         Some(7..) => scientific,
         Some(zeros) => format!("{value:.*}", decimals.max(digits + zeros - 1)),
         None => format!("{value:.decimals$}"),
+    }
+}
+
+/// Quotes a path, if necessary, so that a POSIX shell reads it as one word.
+pub fn shell_word(path: &Path) -> String {
+    let text = path.display().to_string();
+    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@,=".contains(c);
+    if !text.is_empty() && text.chars().all(plain) {
+        text
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
     }
 }
 

@@ -126,7 +126,8 @@ impl Lab {
         self.path().join("lab.log")
     }
 
-    fn lock_file(&self) -> PathBuf {
+    /// Returns the path of the file that a running lab keeps locked.
+    pub fn lock_file(&self) -> PathBuf {
         self.path().join("lock")
     }
 

@@ -28,11 +28,7 @@ pub(super) async fn ready(State(site): State<Arc<Site>>, request: Request) -> (S
 /// or `None` if it is ready. Only a viewer that `is_local` gets details with paths or addresses.
 pub(super) fn why_not_ready(site: &Site, is_local: bool) -> Option<String> {
     if let Some(failure) = &*site.context.chain.failure().borrow() {
-        let detail = if is_local {
-            failure
-        } else {
-            "see the node's log"
-        };
+        let detail = if is_local { failure } else { "see the log" };
         return Some(format!("the chain has failed: {detail}"));
     }
     let status = site.network()?;
@@ -53,7 +49,7 @@ pub(super) fn why_not_ready(site: &Site, is_local: bool) -> Option<String> {
 /// Names the cause if the node cannot follow its peers, or `lacks_peers` that it should have.
 fn peer_problem(diagnosis: &Diagnosis, lacks_peers: bool) -> Option<String> {
     if !lacks_peers || diagnosis.has_only_itself {
-        return diagnosis.stuck.map(str::to_owned);
+        return diagnosis.stuck.clone();
     }
     Some(match &diagnosis.alone {
         Some(cause) => format!("no peers are connected: {cause}"),
@@ -77,7 +73,7 @@ mod tests {
         alone.has_only_itself = true;
         assert_eq!(peer_problem(&alone, true), None);
         let stuck = Diagnosis {
-            stuck: Some("the clock"),
+            stuck: Some("the clock".into()),
             ..Diagnosis::default()
         };
         assert_eq!(peer_problem(&stuck, false).as_deref(), Some("the clock"));

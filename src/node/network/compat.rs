@@ -98,7 +98,7 @@ impl From<NetworkConfig> for Config {
             agent: config.agent,
             controls: Controls::default(),
             upnp: false,
-            up_command: super::UP_COMMAND.into(),
+            installation: super::Installation::default(),
         }
     }
 }

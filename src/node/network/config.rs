@@ -6,9 +6,21 @@ use std::time::Duration;
 
 use quarry_core::primitives::Work;
 
+use super::condition::Condition;
 use super::controls::Controls;
 
-pub(crate) const UP_COMMAND: &str = "quarry up";
+/// What the node's conditions need to know about its installation.
+#[derive(Debug, Clone, Default)]
+pub struct Installation {
+    /// The flags that select this node on the command line, each after a space.
+    pub flags: String,
+    /// The command that runs another network's node in place of this one, before ` --join`.
+    pub up_command: Option<String>,
+    /// The directories in which the node stores its data.
+    pub directories: Vec<PathBuf>,
+    /// The settings from earlier starts that are in effect. They can explain a lack of peers.
+    pub remembered: Vec<Condition>,
+}
 
 /// Settings of [`start`](super::start).
 #[derive(Debug, Clone)]
@@ -28,8 +40,7 @@ pub(crate) struct Config {
     pub(crate) external: Vec<String>,
     /// Make the router forward the listen port, with UPnP.
     pub(crate) upnp: bool,
-    /// The operator's command line before ` --join INVITATION`, for messages about other networks.
-    pub(crate) up_command: String,
+    pub(crate) installation: Installation,
     /// Manual peers (`--peer`): always connected, and exempt from limits and bans. Each is
     /// `host:port`, `/ip4/…/tcp/…[/p2p/…]`, `/ip4/…/udp/…/quic-v1[/p2p/…]` or
     /// `/dns4/…/tcp/…[/p2p/…]`.
@@ -88,7 +99,7 @@ impl Config {
             kademlia: false,
             external: Vec::new(),
             upnp: false,
-            up_command: UP_COMMAND.into(),
+            installation: Installation::default(),
             peers: Vec::new(),
             bootnodes: Vec::new(),
             network_key_file: None,

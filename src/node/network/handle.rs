@@ -7,6 +7,7 @@ use std::time::Duration;
 use quarry_core::primitives::{ChainId, Work};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::condition::Condition;
 use super::controls::{AllowedPeer, ControlError, Controls, LinkRule, check_length};
 use super::discovery::Route;
 use super::error::AddressError;
@@ -116,9 +117,26 @@ impl NetworkHandle {
     }
 
     /// Returns why the node has no peers or is behind them. It is updated twice per second.
-    #[doc(hidden)]
-    pub fn diagnosis(&self) -> Diagnosis {
+    pub(crate) fn diagnosis(&self) -> Diagnosis {
         self.diagnosis.borrow().clone()
+    }
+
+    /// Returns the conditions of this node, whose chain is `chain`.
+    pub(crate) fn conditions(&self, chain: &ChainReader) -> Vec<Condition> {
+        // This one must agree with the progress that stands beside it.
+        let behind = Condition::behind(self.sync_progress(chain));
+        let others = self.diagnosis().conditions.into_iter();
+        others
+            .filter(|it| it.name != "behind")
+            .chain(behind)
+            .collect()
+    }
+
+    /// Returns the conditions that are not part of normal operation.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let conditions = self.diagnosis().conditions;
+        let warnings = conditions.iter().filter(|it| !it.is_ordinary);
+        warnings.map(Condition::to_string).collect()
     }
 
     /// Returns how far `chain`, which is that of this node, is behind the network.

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 use quarry_core::primitives::{BlockHash, Work};
 use serde::Serialize;
 
+use super::condition::Condition;
 use super::sync::SyncState;
 use super::transport::ByteCounts;
 
@@ -61,15 +62,14 @@ pub(crate) struct PeerDetails {
     pub(crate) addresses_received: u64,
 }
 
-/// Why the node has no peers or does not follow them, in words for the operator.
+/// The node's conditions, and the facts behind them on which its readiness depends.
 #[derive(Debug, Clone, Default)]
-pub struct Diagnosis {
-    /// Every current fault. Having no peers is one only if a setting or a failure causes it.
-    pub warnings: Vec<String>,
+pub(crate) struct Diagnosis {
+    pub(crate) conditions: Vec<Condition>,
     /// Why no peer is connected, if none is.
     pub(crate) alone: Option<String>,
     /// Why the node is behind all of its peers and not catching up, if it is.
-    pub(crate) stuck: Option<&'static str>,
+    pub(crate) stuck: Option<String>,
     /// Whether every configured peer has turned out to be this node, or in a pod a service name
     /// without addresses, so that none is to be awaited.
     pub(crate) has_only_itself: bool,

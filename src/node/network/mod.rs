@@ -14,11 +14,12 @@
 //! | `progress` | whether a response is still arriving |
 //! | [`sync`] | headers-first chain sync and mempool sync, as pure state machines |
 //! | `sync_progress` | how far the node is behind, for the rest of the node |
+//! | `condition`, `clock_watch` | what keeps the node from working as usual; jumps of the system clock |
 //! | `compact` | compact block reconstruction, as a pure state machine |
 //! | `service` | the event loop and the components that it drives |
 //! | `controls` | allowed peers and link rules, as flags and RPC give them |
 //! | `invitation`, `spec_fetch` | the string of `up --join`; the download of its chain spec |
-//! | `behaviour`, `limits` | the combined libp2p behaviour; limits and quotas |
+//! | `behaviour`, `wrapper`, `limits` | the combined libp2p behaviour; shared code of its wrappers; limits and quotas |
 //! | `compat` | [`spawn`] and [`NetworkConfig`], the adapters for users of the library |
 //!
 //! Internally, a point in time is the `Duration` since the task started. Times that are stored or
@@ -27,8 +28,10 @@
 pub mod sync;
 
 mod behaviour;
+mod clock_watch;
 mod compact;
 mod compat;
+mod condition;
 mod config;
 mod controls;
 mod discovery;
@@ -47,11 +50,13 @@ mod sync_progress;
 #[cfg(test)]
 mod testing;
 mod transport;
+mod wrapper;
 
 #[allow(deprecated)]
 pub use compat::*;
-pub use config::LinkTimes;
-pub(crate) use config::{Config, UP_COMMAND};
+pub use condition::Condition;
+pub(crate) use config::Config;
+pub use config::{Installation, LinkTimes};
 pub(crate) use controls::{AllowedPeer, ControlError, Controls, LinkRule, Shape};
 pub use error::{AddressError, NetworkError};
 pub use handle::NetworkHandle;

@@ -15,7 +15,7 @@ use crate::miner;
 use quarry_core::primitives::{BlockHash, PubkeyHash, Transaction};
 
 pub use super::config::compat::{NodeConfig, Settings};
-pub use super::doctor::compat::{Diagnosis, Finding, diagnose};
+pub use super::doctor::{DoctorReport as Diagnosis, Finding, examine as diagnose};
 
 /// The entry point for starting a node; see [`Node::start`].
 #[derive(Debug)]

@@ -2,10 +2,8 @@
 //! old tip only create forks.
 
 use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use quarry_core::os::pod::is_replica;
-use quarry_core::util::log;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -15,9 +13,6 @@ use crate::network::NetworkHandle;
 
 /// Interval at which the end of a pause is checked.
 const PAUSE_POLL: Duration = Duration::from_millis(100);
-/// A replica logs no pause within this time of its start, because the end of the usual one would
-/// follow the dashboard's link in Compose's output.
-const USUAL_START: Duration = Duration::from_secs(3);
 
 /// Stops the miner threads when dropped, including on a panic or an early return. Nothing else
 /// stops them, and shutdown joins them.
@@ -45,7 +40,7 @@ pub(super) async fn gate(
         let mut status = network.status();
         // A node's share of an experiment must not depend on its connections.
         let is_in_lab = miner.target_hash_rate().is_some() && network.controls().allowed.is_some();
-        let (started, mut works, mut has_logged_pause) = (Instant::now(), None, false);
+        let mut works = None;
         loop {
             let sync = network.sync_progress(&chain);
             let may_work = !sync.pauses_mining() && (is_in_lab || !sync.connecting);
@@ -57,15 +52,6 @@ pub(super) async fn gate(
                     stratum.set_enabled(may_work);
                 }
                 works = Some(may_work);
-            }
-            let paused = !may_work && (!is_replica() || started.elapsed() >= USUAL_START);
-            if std::mem::replace(&mut has_logged_pause, paused) != paused {
-                let state = if paused {
-                    "is paused while the node syncs with its peers"
-                } else {
-                    "resumed"
-                };
-                log::info!(paused, "mining {state}");
             }
             tokio::select! {
                 () = cancel.cancelled() => break,

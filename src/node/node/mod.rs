@@ -11,7 +11,6 @@
 //! | `mock_time` | the clock of a regtest chain that is dated in the future |
 //! | `mining` | pauses mining during sync |
 //! | `funding` | coins for the test accounts on regtest |
-//! | `clock_watch` | warns when the system clock jumps |
 //! | `event_logger`, `telemetry` | logging of node events; log setup |
 //! | `activity` | peers, blocks, payments and reorgs, as they concern the operator |
 //! | `signals` | SIGINT, SIGTERM and SIGHUP |
@@ -22,7 +21,6 @@
 
 mod activity;
 mod block_file;
-mod clock_watch;
 mod compat;
 mod config;
 mod database_error;
@@ -60,16 +58,17 @@ pub use config::{Endpoints, StratumSettings};
 pub use database_error::is_database_failure;
 pub use datadir::chain_choice;
 pub use datadir::ephemeral::Ephemeral;
+pub use datadir::lock::Occupant;
 pub use datadir::offline::{MineError, OfflineChain, PendingBlock, RevalidateError, Submitted};
 pub use datadir::offline_wallets::OfflineWallets;
 pub use datadir::open::OpenError;
 pub use datadir::reindex::{RebuildError, Rebuilt, reindex};
 pub use datadir::{ChainChoiceError, DataDir, NetworkDir};
-pub use doctor::{DATADIR_FACT, DoctorReport, examine, other_owner};
-pub use doctor::{Level, shell_word};
+pub use doctor::{DATADIR_FACT, DoctorReport, Level, examine, other_owner};
 pub use event_logger::Notice;
 pub use fd_limit::TooFewFiles;
 pub use handover::Handover;
+pub use quarry_core::util::format::shell_word;
 pub use running::{NodeError, NodeStatus, NodeView, RunningNode};
 pub use signals::stop_on_signals;
 pub use start::StartError;

@@ -21,7 +21,7 @@ use super::tasks::{TaskError, TaskExit, Tasks};
 use crate::chain::{ChainHandle, SettableClock, Tip};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
-use crate::network::{NetworkHandle, NetworkStatus, SyncProgress};
+use crate::network::{Condition, NetworkHandle, NetworkStatus, SyncProgress};
 use crate::rpc::{ClockChange, Cookie, NodeFile, Restart};
 use crate::wallet_service::WalletService;
 
@@ -168,15 +168,9 @@ impl NodeView {
         self.network.sync_progress(self.chain.reader())
     }
 
-    /// Returns the seconds between the last `count` blocks and their parents, without the genesis
-    /// block, whose time is arbitrary.
     #[doc(hidden)]
-    pub fn block_intervals(&self, count: usize) -> Vec<u32> {
-        let headers = self.chain.reader().recent_headers(count + 1);
-        headers
-            .windows(2)
-            .map(|pair| pair[1].time.saturating_sub(pair[0].time))
-            .collect()
+    pub fn conditions(&self) -> Vec<Condition> {
+        self.network.conditions(self.chain.reader())
     }
 
     /// Returns the mock time, if one is set.

@@ -18,7 +18,6 @@ use tokio::sync::broadcast;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::clock_watch;
 use super::config::ports::PortError;
 use super::config::{Config, Endpoints};
 use super::datadir::open::{self, OpenError};
@@ -188,8 +187,6 @@ impl Starting<'_> {
             self.wait_until_loaded(&mempool).await?;
         }
         let notices = self.start_event_logger();
-        self.tasks
-            .spawn("clock watch", clock_watch::watch(self.cancel.clone()));
 
         self.check_cancelled()?;
         let listen = servers.p2p.addresses.clone();
@@ -326,7 +323,7 @@ impl Starting<'_> {
             kademlia: config.kademlia,
             external: config.external_addresses.clone(),
             upnp: config.upnp,
-            up_command: config.up_command.clone(),
+            installation: config.installation.clone(),
             peers: config.peers.clone(),
             bootnodes: config.bootnodes.clone(),
             network_key_file: config.network_key_file.clone(),

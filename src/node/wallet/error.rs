@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use quarry_core::consensus::RuleError;
 use quarry_core::primitives::{Amount, OutPoint, PubkeyHash};
+use quarry_core::util::format::shell_word;
 
 /// An error in wallet storage, encryption or key derivation.
 ///
@@ -39,7 +40,7 @@ pub enum WalletError {
         path: PathBuf,
     },
     /// The file is accessible to other users.
-    #[error("{} is accessible to other users (mode {mode:04o}); restrict it with: chmod 600 {}", .path.display(), .path.display())]
+    #[error("{} is accessible to other users (mode {mode:04o}); unless its file system has fixed modes, as exFAT does, restrict it with: chmod 600 {}", .path.display(), shell_word(.path))]
     WrongMode {
         /// The file.
         path: PathBuf,
@@ -78,7 +79,7 @@ pub enum WalletError {
     WrongPassphrase,
     /// The new passphrase is empty.
     #[error(
-        "the passphrase is empty: enter at least one character, or remove the passphrase with `quarry wallet passphrase --remove`"
+        "the passphrase is empty: enter at least one character; `quarry wallet passphrase --remove` removes that of an existing wallet"
     )]
     EmptyPassphrase,
     /// The operation needs private keys, but the wallet is locked.

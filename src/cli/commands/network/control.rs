@@ -70,7 +70,10 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
             return Err(CliError::usage(error));
         }
     }
-    let client = client.map_err(explain)?;
+    let client = match action {
+        Some(Action::Down {}) => client?,
+        _ => client.map_err(explain)?,
+    };
     let Some(action) = action else {
         return show(context, &client, command);
     };

@@ -15,7 +15,7 @@ use quarry_sim::error::LabError;
 
 use super::up;
 use crate::cli::args::{NetworkArgs, NetworkCommand};
-use crate::cli::context::Context;
+use crate::cli::context::{Context, quarry_command};
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult};
 
@@ -65,7 +65,10 @@ fn explain(context: &Context, error: LabError) -> CliError {
     let advice = match &error {
         LabError::NotRunning(_) => format!("; start one with `{}`", context.command("network")),
         LabError::AlreadyRunning(_) => {
-            format!(", or stop it with `{}`", context.command("network down"))
+            format!(
+                ", or stop it with `{}`",
+                quarry_command(&context.selected, "", "network down")
+            )
         }
         _ => String::new(),
     };

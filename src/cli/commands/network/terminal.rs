@@ -53,7 +53,7 @@ pub(super) fn run(
         let note = |text: &str| context.out.note(format_args!("note: {text}"));
         let session = Session::open(context.lab(), config, stop.clone(), note).await;
         let session = session.map_err(|error| explain(context, error))?;
-        deletion::exit_without(context.lab().path().to_owned(), stop.clone());
+        deletion::exit_without(context.lab().lock_file(), stop.clone());
         // The lab is locked by now, so no other one is writing to the log.
         let caller = caller.map(|caller| caller.leave(&create_log(context)?));
         let (pressed, actions) = mpsc::channel(MAX_WAITING_KEYS);
@@ -180,7 +180,7 @@ impl Terminal<'_> {
             let added = format::count(added, "node");
             note(&format!(
                 "note: the network includes {added} that `network add` created earlier; \
-                 --fresh starts without"
+                 --fresh starts without, and deletes the chain and the wallets of all nodes"
             ));
         }
         caller.release(&control::format_status(self.context, endpoint, status))

@@ -110,7 +110,7 @@ impl Summary {
             funded: None,
             mocktime: None,
             auto_mining: config.auto_mining.describe(),
-            commands: commands.map(|words| context.command(words)).into(),
+            commands: commands.map(|words| context.wallet_command(words)).into(),
             invitation: None,
             is_restricted: context.settings.allow_peer.is_some(),
             has_mdns: config.mdns && !endpoints.p2p.ip().is_loopback(),
@@ -268,6 +268,8 @@ impl Summary {
         lines.push("Try in another terminal:".to_owned());
         lines.extend(self.commands.iter().map(|command| format!("  {command}")));
         lines.push(String::new());
+        let risk = "If this node mines alone, a chain with more work can replace its blocks.";
+        lines.extend(self.mining_address.as_ref().map(|_| risk.to_owned()));
         lines.push("q or Ctrl-C stops the node.".to_owned());
         lines.push(String::new());
         lines.join("\n")

@@ -10,7 +10,7 @@ use quarry_core::os::files::{Readers, write_atomic};
 use quarry_core::os::interfaces::is_in_docker_network;
 use quarry_core::os::pod::is_pod;
 use quarry_node::network::{
-    FetchError, Invitation, check_network_key, fetch_spec, fetch_spec_on_lan,
+    Condition, FetchError, Invitation, check_network_key, fetch_spec, fetch_spec_on_lan,
 };
 use quarry_node::node::{DataDir, NetworkDir, NodeSettings, shell_word};
 
@@ -63,14 +63,30 @@ pub(in crate::cli::commands) fn join(
     Ok(spec)
 }
 
-/// Adds the remembered peer and network key to `settings`.
+/// Adds the remembered settings to `settings`. Also describes each of them that is in effect.
 pub(super) fn with_remembered(
     mut settings: NodeSettings,
     network: &NetworkDir,
-) -> CliResult<NodeSettings> {
-    let joined = remembered(network)?;
+) -> CliResult<(NodeSettings, Vec<Condition>)> {
+    let (joined, file) = (remembered(network)?, network.path().join(JOINED_FILE));
+    let (file, mut effects) = (file.display(), Vec::new());
+    let mut describe = |cause: String, purpose: &str, lines: &str| {
+        let remedy = format!("{purpose}, delete {lines} in {file}, and restart the node");
+        effects.push(Condition::new("remembered_setting", cause, remedy));
+    };
     let peers = settings.peer.get_or_insert_default();
     for peer in joined.peer.unwrap_or_default() {
+        if settings.no_mdns.is_none() && (joined.no_mdns == Some(true) || is_container(&peer)) {
+            let cause = format!("mDNS is off, because this node has joined the container {peer}");
+            describe(
+                cause,
+                "to find the nodes of the LAN",
+                "the lines `peer` and `no-mdns`",
+            );
+        } else if !peers.contains(&peer) {
+            let cause = format!("this node dials {peer}, through which it has joined");
+            describe(cause, "if that node is gone for good", "the line `peer`");
+        }
         if !peers.contains(&peer) {
             peers.push(peer);
         }
@@ -84,16 +100,20 @@ pub(super) fn with_remembered(
         .or(joined.no_mdns)
         .or(has_containers.then_some(true));
     if let (None, Some(key)) = (&settings.network_key_file, joined.network_key_file) {
-        let file = network.path().join(JOINED_FILE);
         check_network_key(&key).or_fail_to(format!(
-            "use the key named in {} (if it has moved, pass --network-key-file; to make the \
-             network public, delete that line)",
-            file.display()
+            "use the key named in {file} (if it has moved, pass --network-key-file; to make the \
+             network public, delete that line)"
         ))?;
-        tracing::info!(file = %file.display(), "the network is private until its key is removed from this file");
+        tracing::info!(%file, "the network is private until its key is removed from this file");
+        let cause = format!("only nodes with the key {} can connect", key.display());
+        describe(
+            cause,
+            "to make the network public",
+            "the line `network-key-file`",
+        );
         settings.network_key_file = Some(key);
     }
-    Ok(settings)
+    Ok((settings, effects))
 }
 
 /// Whether a peer is in a Compose network that this machine hosts. mDNS is then off by default, or the
@@ -162,7 +182,7 @@ fn check_selection(context: &Context, invitation: &Invitation) -> CliResult {
             "the invitation is for another network than '{name}', which is selected by --chain, QUARRY_CHAIN or quarry.toml; remove that setting"
         )));
     }
-    default_network::require_stopped(context)
+    context.require_stopped()
 }
 
 /// A `known` spec serves if the node is too old to send one. If the node has moved, any member on

@@ -5,8 +5,8 @@ mod accounts;
 mod banner;
 mod feed;
 mod join;
-mod outlook;
 mod status_line;
+mod sync_line;
 
 use std::cell::Cell;
 use std::fs::File;
@@ -20,20 +20,21 @@ use banner::Summary;
 pub(super) use join::join;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::PubkeyHash;
+use quarry_node::network::Installation;
 use quarry_node::node::{
     self, Config, Ephemeral, Handover, NodeSettings, RunningNode, StartError, StratumSettings,
 };
-use quarry_node::rpc::{Client, RpcUser};
+use quarry_node::rpc::RpcUser;
 use serde_json::json;
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::args::UpArgs;
-use crate::cli::backend::other_network_hint;
 use crate::cli::context::Context;
 use crate::cli::detach::{Caller, WaitingCaller};
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::{run_until_stopped, run_with_workers, start_output};
+use crate::cli::occupant::{other_network_hint, require_stopped};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
 use crate::cli::{deletion, wallet_access};
@@ -60,7 +61,7 @@ pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -
     if let Some(flag) = overridden_mining_flag(&context.settings, &args.settings) {
         context.out.warn(&format!(
             "{flag} has no effect, because no-mine is set in the settings file, a variable or a \
-             flag; to mine, use --no-mine=false"
+             flag; to mine, replace it with --no-mine=false"
         ));
     }
     if !args.ephemeral {
@@ -94,15 +95,10 @@ fn check_regtest_flags(context: &Context) -> CliResult {
 
 fn create_ephemeral(context: &Context) -> CliResult<Ephemeral> {
     // Commands could reach only one of the two nodes.
-    if Client::find(context.selected.network(&context.spec).path()).is_ok() {
-        return Err(CliError::Failure(format!(
-            "a node of network '{}' is running in {}: stop it with `{}`, or choose another \
-             --datadir",
-            context.spec.name,
-            context.selected.path().display(),
-            context.command("stop")
-        )));
-    }
+    require_stopped(
+        &context.selected.network(&context.spec),
+        &context.command("stop"),
+    )?;
     let what = format!("use the directory {}", context.datadir.path().display());
     Ephemeral::create(&context.selected, &context.spec).or_fail_to(what)
 }
@@ -128,18 +124,8 @@ fn end_ephemeral(ephemeral: Ephemeral, result: CliResult, is_announced: bool) ->
 /// Selects the stored data, and deletes what a dead ephemeral node has left.
 fn leave_ephemeral(context: &mut Context) -> CliResult {
     if context.is_ephemeral() {
-        let cleared = context.clear_ephemeral().map_err(|error| {
-            if context.selected.runs_ephemeral(&context.spec) {
-                CliError::Failure(format!(
-                    "{} is in use by a running node, which is ephemeral: stop it with `{}`, or \
-                     choose another --datadir",
-                    context.selected.path().display(),
-                    context.command("stop")
-                ))
-            } else {
-                error
-            }
-        })?;
+        context.require_stopped()?;
+        let cleared = context.clear_ephemeral()?;
         context.out.note(format_args!("note: {cleared}"));
     }
     context.use_stored_data()
@@ -232,7 +218,8 @@ fn open_log(context: &Context) -> CliResult<File> {
 }
 
 pub(super) fn config(context: &Context) -> CliResult<Config> {
-    let settings = join::with_remembered(context.settings.clone(), &context.network())?;
+    let (settings, remembered) =
+        join::with_remembered(context.settings.clone(), &context.network())?;
     let mine_to = mine_to(context)?;
     let stratum = match settings.stratum_listen {
         None => None,
@@ -245,7 +232,15 @@ pub(super) fn config(context: &Context) -> CliResult<Config> {
     Ok(Config {
         mine_to,
         stratum,
-        up_command: join::up_command(&context.selected, settings.network_key_file.as_deref()),
+        installation: Installation {
+            flags: context.command("")["quarry".len()..].trim_end().to_owned(),
+            up_command: Some(join::up_command(
+                &context.selected,
+                settings.network_key_file.as_deref(),
+            )),
+            directories: context.network().storage_dirs(),
+            remembered,
+        },
         rpc_users: rpc_users(settings.rpc_auth.as_deref().unwrap_or_default())?,
         ..Config::new(context.datadir.clone(), context.spec.clone(), settings)
     })
@@ -328,7 +323,7 @@ async fn run_node(
 ) -> CliResult<Option<Handover>> {
     let (view, stop) = (node.view(), node.stop_token());
     if !report.is_supervised {
-        deletion::exit_without(context.network().database(), stop.clone());
+        deletion::exit_without(context.network().database().join("LOCK"), stop.clone());
     }
     let endpoints = node.endpoints().clone();
     let screen = report.screen.clone();
@@ -355,10 +350,9 @@ async fn run_node(
             announce(context, &summary, report, &stop).inspect_err(|_| stop.cancel())?;
         }
         if let Some(screen) = &screen {
-            let status_command = context.command("status");
             let lost = Cell::new(0);
             tokio::join!(
-                status_line::run(screen, &view, &config.spec, &status_command, &lost, &stop),
+                status_line::run(screen, &view, &lost, &stop),
                 feed::print(screen, watch, &lost, &stop)
             );
         } else {

@@ -3,7 +3,6 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
 use quarry_node::miner::StratumInfo;
@@ -11,42 +10,44 @@ use quarry_node::node::{NodeStatus, NodeView};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::outlook::Outlook;
+use super::sync_line::SyncLine;
 use crate::cli::term::screen::{self, Screen};
 
 /// Refresh interval of the status line.
 const PERIOD: Duration = Duration::from_millis(500);
 
-/// Refreshes the status line until `stop` is cancelled.
+/// Refreshes the status line until `stop` is cancelled. A condition is printed in full when it starts,
+/// and its cause stays in view. Its remedy does not, because a cut line could end within a command.
 pub(super) async fn run(
     screen: &Screen,
     view: &NodeView,
-    spec: &ChainSpec,
-    status_command: &str,
     lost_rewards: &Cell<usize>,
     stop: &CancellationToken,
 ) {
-    let (mut outlook, started) = (Outlook::default(), Instant::now());
+    let (mut sync_line, mut conditions) = (SyncLine::default(), Vec::new());
+    let started = Instant::now();
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-        let (status, width) = (view.status().await, screen::width());
-        screen.set_status(
-            reminder(&view.network().diagnosis().warnings, status_command)
-                + &outlook.lines(view, &status, spec, started.elapsed(), width)
-                + &line(&status, lost_rewards.get(), unix_now(), width),
-        );
+        let (mut status, width, mut text) = (view.status().await, screen::width(), String::new());
+        let before = std::mem::replace(&mut conditions, view.conditions());
+        for condition in &conditions {
+            if !condition.is_in(&before) {
+                screen.line(&condition.lines());
+            }
+            text += &format!("{}: {}\n", condition.name, condition.cause);
+            if condition.name == "slow_blocks" {
+                // The difficulty is about to fall, which the estimate ignores.
+                status.miner.expected_time = None;
+            }
+        }
+        let sync = view.sync_progress();
+        if sync.is_syncing() {
+            text += &(sync_line.render(sync, started.elapsed(), width) + "\n");
+        }
+        screen.set_status(text + &line(&status, lost_rewards.get(), unix_now(), width));
     }
     screen.set_status("Stopping…".to_owned());
-}
-
-/// Keeps the first warning in view after its log line has scrolled away. The remedy is left out,
-/// because a line that is cut to the terminal's width could end within a command.
-fn reminder(warnings: &[String], status_command: &str) -> String {
-    let fault = warnings.first().and_then(|text| text.split("; ").next());
-    fault.map_or_else(String::new, |fault| {
-        format!("warning: {fault}\n         for details, run: {status_command}\n")
-    })
 }
 
 /// A field of the status line with its priority. Low-priority fields are dropped if the terminal is
@@ -138,6 +139,8 @@ fn mining(status: &NodeStatus, lost: usize) -> Vec<Field> {
     let miner = &status.miner;
     if miner.payout.is_none() {
         return Vec::new();
+    } else if !miner.enabled {
+        return vec![(Priority::HashRate, "mining waits for peers".to_owned())];
     }
     let mut parts = vec![(Priority::HashRate, format::hash_rate(miner.hash_rate))];
     if let Some(time) = miner.expected_time {

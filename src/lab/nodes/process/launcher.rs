@@ -12,6 +12,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::consensus::ChainSpec;
+use quarry_core::os::locks::holder_of_foreign;
 use quarry_core::os::process::own_program;
 use quarry_core::os::signals::spawn_in_own_group;
 use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_child_priority};
@@ -182,7 +183,7 @@ impl Launcher {
         let Ok(spec) = dir.chain(None) else {
             return Ok(());
         };
-        while let Some(pid) = dir.network(&spec).lock_holder_pid() {
+        while let Some(pid) = holder_of_foreign(&dir.network(&spec).database().join("LOCK")) {
             if begin.elapsed() > UNLOCK_TIMEOUT {
                 let datadir = self.lab.datadir().to_owned();
                 return Err(LabError::NodeInUse {

@@ -16,7 +16,6 @@ use super::{blocks, charts, forks};
 use crate::chain::Tip;
 use crate::explorer::error::RequestError;
 use crate::explorer::format::{difficulty, utc};
-use crate::explorer::health::why_not_ready;
 use crate::explorer::regtest;
 use crate::explorer::site::Site;
 use crate::http;
@@ -40,8 +39,10 @@ pub(super) async fn home(
         };
         let body = html! {
             h1.visually-hidden { "Overview" }
-            @if let Some(reason) = why_not_ready(site, is_local) {
-                p.notice #not-ready { "Not ready: " (reason) }
+            @for it in site.config.network.iter().flat_map(|it| it.conditions(reader)) {
+                // The others can quote an address or a path.
+                @let is_shown = is_local || ["behind", "slow_blocks"].contains(&&*it.name);
+                p.notice { (it.name) ": " @if is_shown { (it) } @else { "`quarry status` has the details" } }
             }
             (tiles(site, &tip))
             (card("block-tree", "Block tree", block_tree(site)))

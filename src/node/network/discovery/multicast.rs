@@ -12,6 +12,7 @@ use quarry_core::util::log;
 use socket2::{Domain, Socket, Type};
 
 use super::multiaddr::{ip_of, is_dialable};
+use crate::network::Condition;
 
 pub(super) const MDNS_PORT: u16 = 5353;
 const MDNS_GROUP: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(224, 0, 0, 251), MDNS_PORT);
@@ -23,17 +24,16 @@ const EMPTY_QUERY: [u8; 12] = [0; 12];
 pub(crate) struct MulticastCheck {
     has_warned: bool,
     /// Set if the port could not be shared when the latest address appeared.
-    pub(crate) port_warning: Option<String>,
+    pub(crate) busy_port: Option<Condition>,
 }
 
 impl MulticastCheck {
     pub(crate) fn on_listen_address(&mut self, address: &Multiaddr) {
         if ip_of(address).is_some_and(|ip| !ip.is_loopback()) {
-            self.port_warning = share_port(Ipv4Addr::UNSPECIFIED.into()).err().map(|error| {
-                format!(
-                    "mDNS cannot use UDP port {MDNS_PORT} ({error}); stop the program that \
-                     holds it and restart the node, or pass --peer and --no-mdns"
-                )
+            self.busy_port = share_port(Ipv4Addr::UNSPECIFIED.into()).err().map(|error| {
+                let cause = format!("mDNS cannot use UDP port {MDNS_PORT} ({error})");
+                let remedy = "stop the program that holds it and restart the node, or pass --peer and --no-mdns";
+                Condition::new("mdns_unavailable", cause, remedy)
             });
         }
         if let Some(warning) = self.check(address, send_query) {

@@ -7,16 +7,13 @@
 use std::ops::{Deref, DerefMut};
 use std::task::{Context, Poll};
 
-use libp2p::core::transport::PortUse;
-use libp2p::core::{ConnectedPoint, Endpoint};
+use libp2p::core::ConnectedPoint;
 use libp2p::swarm::behaviour::ConnectionEstablished;
-use libp2p::swarm::{
-    ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
-    THandlerOutEvent, ToSwarm,
-};
-use libp2p::{Multiaddr, PeerId, gossipsub};
+use libp2p::swarm::{FromSwarm, NetworkBehaviour, THandlerInEvent, ToSwarm};
+use libp2p::{Multiaddr, gossipsub};
 
 use super::GossipBehaviour;
+use crate::network::wrapper::delegate_connections;
 
 /// Forwards everything to gossipsub, with remote addresses removed from connection events.
 pub(crate) struct NoIpTracking(pub(crate) GossipBehaviour);
@@ -39,28 +36,7 @@ impl NetworkBehaviour for NoIpTracking {
     type ConnectionHandler = <GossipBehaviour as NetworkBehaviour>::ConnectionHandler;
     type ToSwarm = gossipsub::Event;
 
-    fn handle_established_inbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        peer: PeerId,
-        local: &Multiaddr,
-        remote: &Multiaddr,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.0
-            .handle_established_inbound_connection(connection, peer, local, remote)
-    }
-
-    fn handle_established_outbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        peer: PeerId,
-        address: &Multiaddr,
-        role: Endpoint,
-        port_use: PortUse,
-    ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.0
-            .handle_established_outbound_connection(connection, peer, address, role, port_use)
-    }
+    delegate_connections!(0);
 
     fn on_swarm_event(&mut self, event: FromSwarm) {
         match event {
@@ -84,15 +60,6 @@ impl NetworkBehaviour for NoIpTracking {
         }
     }
 
-    fn on_connection_handler_event(
-        &mut self,
-        peer: PeerId,
-        connection: ConnectionId,
-        event: THandlerOutEvent<Self>,
-    ) {
-        self.0.on_connection_handler_event(peer, connection, event);
-    }
-
     fn poll(
         &mut self,
         context: &mut Context<'_>,
@@ -105,10 +72,12 @@ impl NetworkBehaviour for NoIpTracking {
 mod tests {
     use std::collections::HashSet;
 
+    use libp2p::PeerId;
     use libp2p::gossipsub::{
         ConfigBuilder, MaxCountSubscriptionFilter, MessageAuthenticity, PeerScoreParams,
         PeerScoreThresholds, ValidationMode, WhitelistSubscriptionFilter,
     };
+    use libp2p::swarm::ConnectionId;
 
     use super::*;
 

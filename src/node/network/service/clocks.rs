@@ -10,8 +10,8 @@ use libp2p::{PeerId, identify};
 use quarry_core::util::format;
 
 use super::context::Context;
-use super::diagnosis::Warning;
 use crate::chain::ChainReader;
+use crate::network::Condition;
 use crate::network::discovery::ip_of;
 use crate::network::req_resp::info;
 
@@ -67,7 +67,7 @@ impl PeerClocks {
     }
 
     /// Untrusted peers raise the warning only if every peer's clock differs.
-    pub(super) fn warning(&self, ctx: &Context) -> Option<Warning> {
+    pub(super) fn condition(&self, ctx: &Context) -> Option<Condition> {
         let differing = self
             .0
             .iter()
@@ -87,17 +87,19 @@ impl PeerClocks {
             "the clocks of both machines".to_owned()
         };
         let offset = format::duration(offset.unsigned_abs());
-        Some(Warning {
-            topic: format!("clock {direction}"),
-            text: format!(
-                "this node's clock is {offset} {direction} that of the peer at {ip}, so {effect}; check {suspect}"
-            ),
-        })
+        let cause = format!(
+            "this node's clock is {offset} {direction} that of the peer at {ip}, so {effect}"
+        );
+        Some(Condition::new(
+            "wrong_clock",
+            cause,
+            format!("check {suspect}"),
+        ))
     }
 }
 
 /// Warns if our own chain is dated in the future, as after mining with a clock that was ahead.
-pub(super) fn future_tip_warning(reader: &ChainReader, now: u64) -> Option<Warning> {
+pub(super) fn future_tip(reader: &ChainReader, now: u64, flags: &str) -> Option<Condition> {
     let limit = now.saturating_add(reader.spec().max_future_drift.into());
     let is_future = |time: u32| u64::from(time) > limit;
     let tip = reader.tip();
@@ -122,11 +124,14 @@ pub(super) fn future_tip_warning(reader: &ChainReader, now: u64) -> Option<Warni
         format::count(tip.height - first.height + 1, "block"),
         first.hash,
     );
-    Some(Warning {
-        topic: "future tip".into(),
-        text: format!(
-            "the clock is behind the chain tip by {ahead}, which can stop mining and sync; correct the clock if it is wrong; if it is right, wait that long, or give up the last {blocks} with: quarry rpc invalidateblock {hash}"
-        ),
+    let cause =
+        format!("the clock is behind the chain tip by {ahead}, which can stop mining and sync");
+    let remedy = format!(
+        "correct the clock if it is wrong; if it is right, wait that long, or, to give up the last {blocks}, run: quarry{flags} rpc invalidateblock {hash}"
+    );
+    Some(Condition {
+        topic: Some("future tip"),
+        ..Condition::new("wrong_clock", cause, remedy)
     })
 }
 
@@ -151,12 +156,12 @@ mod tests {
                 });
                 chain.submit(&block).unwrap();
             }
-            let text = future_tip_warning(chain.reader(), now).unwrap().text;
+            let text = future_tip(chain.reader(), now, "").unwrap().remedy;
             assert!(text.contains(&format!("the last {count} block")), "{text}");
             let hash = text.rsplit(' ').next().unwrap().parse().unwrap();
             chain.handle().invalidate_block_blocking(hash).unwrap();
             assert_eq!(chain.reader().tip().hash, last_valid.hash);
-            assert!(future_tip_warning(chain.reader(), now).is_none());
+            assert!(future_tip(chain.reader(), now, "").is_none());
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Explains why the node has no peers, or does not follow the peers that it has.
+//! Decides the node's conditions, and logs the start and the end of each.
 
 use std::time::Duration;
 
+use itertools::Itertools;
 use libp2p::PeerId;
 use libp2p::request_response::Message;
 use quarry_core::consensus::ChainSpec;
@@ -9,53 +10,38 @@ use quarry_core::primitives::Work;
 use quarry_core::util::log;
 use tokio::sync::watch;
 
-use super::clocks::{PeerClocks, future_tip_warning};
+use super::clock::Timer;
+use super::clocks::{PeerClocks, future_tip};
 use super::context::Context;
+use super::discovery::Discovery;
 use super::other_networks::OtherNetworks;
 use super::port_mapping::PortMapping;
 use super::sync::SyncDriver;
-use crate::network::Diagnosis;
-use crate::network::discovery::{MulticastCheck, OwnAddresses, ip_of, is_dialable};
+use super::task_result::TaskResult;
+use crate::network::clock_watch::ClockWatch;
+use crate::network::discovery::{MulticastCheck, ip_of, is_dialable};
 use crate::network::peers::{Dialer, Peer};
 use crate::network::req_resp::info::Info;
 use crate::network::sync::{IBD_THRESHOLD, Obstacle, PeerChains};
+use crate::network::{Condition, Diagnosis};
 
-/// How long the node is without peers before the cause is logged.
-const ALONE_LOG_DELAY: Duration = Duration::from_secs(10);
+/// Interval between checks of this machine's clock and disks.
+const MACHINE_INTERVAL: Duration = Duration::from_secs(5);
 /// Time for libp2p to report the listen addresses of all interfaces.
 const LISTEN_DELAY: Duration = Duration::from_secs(2);
 
-const SHARED_IDENTITY: &str = "two nodes connect to this one with the same peer ID and miss blocks: one data directory is a copy of the other; stop one of them, delete its node.key and restart it";
-
-/// A fault, in words for the operator.
-pub(super) struct Warning {
-    /// Stays the same while details of the text change, so that the fault is logged once.
-    pub(super) topic: String,
-    pub(super) text: String,
-}
-
-impl From<&str> for Warning {
-    fn from(text: &str) -> Self {
-        Self {
-            topic: text.into(),
-            text: text.into(),
-        }
-    }
-}
-
-/// Owns the published [`Diagnosis`], and logs each cause when it appears.
+/// Owns the published [`Diagnosis`].
 pub(super) struct Diagnoser {
     pub(super) other_networks: OtherNetworks,
     pub(super) clocks: PeerClocks,
     pub(super) port_mapping: PortMapping,
     pub(super) multicast: MulticastCheck,
+    pub(super) low_disk_space: Option<Condition>,
+    clock_watch: ClockWatch,
+    machine_timer: Timer,
+    /// The current download, if that replaces many of our blocks.
+    deep_reorg: Option<Condition>,
     published: watch::Sender<Diagnosis>,
-    /// When to log why there are no peers; `None` once that is done.
-    log_alone_at: Option<Duration>,
-    /// The topics of the warnings at the previous update.
-    logged: Vec<String>,
-    /// The warning about the current download, if that replaces many of our blocks.
-    replacement: Option<String>,
 }
 
 impl Diagnoser {
@@ -65,36 +51,37 @@ impl Diagnoser {
             clocks: PeerClocks::default(),
             port_mapping: PortMapping::default(),
             multicast: MulticastCheck::default(),
+            low_disk_space: None,
+            clock_watch: ClockWatch::start(),
+            machine_timer: Timer::new(MACHINE_INTERVAL),
+            deep_reorg: None,
             published,
-            log_alone_at: Some(ALONE_LOG_DELAY),
-            logged: Vec::new(),
-            replacement: None,
         }
     }
 
     /// Records the fork point of a download at its start, while the operator can still act.
-    pub(super) fn on_chains(&mut self, ctx: &mut Context, chains: PeerChains) {
+    pub(super) fn on_chains(&mut self, ctx: &Context, chains: PeerChains) {
         let chain = chains.download.or(chains.claim);
         let Some(chain) =
-            chain.filter(|it| it.replaced > IBD_THRESHOLD && self.replacement.is_none())
+            chain.filter(|it| it.replaced > IBD_THRESHOLD && self.deep_reorg.is_none())
         else {
             return;
         };
         let peers = ctx.peers.iter().map(|(_, peer)| peer);
         let peers = peers.filter_map(|peer| Some((peer.best()?.work, peer)));
         let sources = peers.filter(|it| it.0 >= chain.end.work);
-        self.replacement = sources.min_by_key(|it| it.0).map(|(_, peer)| {
-            let (at, count, first) = (peer.location(), chain.replaced, chain.height + 1);
-            format!(
+        self.deep_reorg = sources.min_by_key(|it| it.0).map(|(_, peer)| {
+            let (at, count) = (peer.location(), chain.replaced);
+            let cause = format!(
                 "a chain with more work from {at} is replacing {count} blocks of this node, with \
-                 their rewards; to keep them, restart with a new --network-key-file, and if they \
-                 are gone by then, call invalidateblock on the new block {first}"
-            )
+                 their rewards"
+            );
+            let remedy = match chain.height {
+                0 => "if that node is a stranger's, restart your nodes with a new --network-key-file, and if these blocks are gone by then, call invalidateblock on the new block 1",
+                _ => "no action is needed; to prevent this, keep one node running at all times, as with --no-mine",
+            };
+            Condition::new("deep_reorg", cause, remedy)
         });
-        if let Some(text) = self.replacement.clone().filter(|_| ctx.may_log()) {
-            log::warn!("{text}");
-            self.logged.push(text);
-        }
     }
 
     /// Handles a message of the `info` protocol.
@@ -125,89 +112,97 @@ impl Diagnoser {
         ctx: &mut Context,
         dialer: &Dialer,
         sync: &SyncDriver,
-        addresses: &OwnAddresses,
+        discovery: &Discovery,
     ) {
-        let now = ctx.now();
+        let (now, progress) = (ctx.now(), sync.progress(ctx));
         self.other_networks.maintain(ctx, now);
         self.clocks.request_due(ctx, now);
-        let mut diagnosis = Diagnosis {
+        if self.machine_timer.fire(now) {
+            self.clock_watch.check();
+            let dirs = ctx.config.installation.directories.clone();
+            let measure = move || TaskResult::DiskChecked(Condition::of_disks(&dirs));
+            ctx.tasks.spawn_blocking(measure);
+        }
+        let is_alone = ctx.peers.counts().0 == 0;
+        let mut found = Diagnosis {
+            conditions: self.other_networks.conditions(ctx, is_alone),
             has_only_itself: dialer.has_only_itself(),
             ..Diagnosis::default()
         };
-        let is_alone = ctx.peers.counts().0 == 0;
-        let mut warnings = self.other_networks.warnings(ctx, is_alone);
-        warnings.extend(self.multicast.port_warning.as_deref().map(Warning::from));
+        found.conditions.extend(self.multicast.busy_port.clone());
         if is_alone {
-            let fault = isolation_fault(ctx);
-            let lan = ctx
-                .lan_failure
-                .as_ref()
-                .filter(|it| ctx.swarm.behaviour().is_on_lan(&it.0));
-            let cause = fault
-                .clone()
-                .or_else(|| lan.map(|it| format!("mDNS has found a node at {}", it.1)))
-                .or_else(|| Some(warnings.first()?.text.clone()))
-                .unwrap_or_else(|| why_none_yet(ctx, dialer).into());
-            if self.log_alone_at.take_if(|at| now >= *at).is_some() {
-                log::info!("no peers are connected: {cause}");
-            }
-            let warning = fault.map(|fault| format!("no peers are connected: {fault}"));
-            diagnosis.warnings.extend(warning);
-            diagnosis.alone = Some(cause);
+            explain_isolation(ctx, dialer, discovery.store.has_had_peers, &mut found);
         } else {
-            self.log_alone_at = Some(now + ALONE_LOG_DELAY);
-            let (obstacles, is_stuck) = obstacles(ctx, sync);
-            let causes = obstacles.into_iter().map(describe);
-            diagnosis.stuck = causes.clone().next().filter(|_| is_stuck);
-            let is_shared = |(id, peer): (&PeerId, &Peer)| peer.has_twin && ctx.is_trusted(id);
-            let shared = ctx.peers.iter().any(is_shared).then_some(SHARED_IDENTITY);
-            warnings.extend(causes.chain(shared).map(Warning::from));
-            warnings.extend(self.clocks.warning(ctx));
+            explain_peers(ctx, sync, &mut found);
         }
-        if let Some((_, at)) = ctx.startup.as_ref().and_then(|it| it.rejection.as_ref())
-            && ctx.chain.reader().tip().height == 0
-        {
-            let text = format!(
-                "the peer at {at} rejects this new node; mining waits for that peer's chain, unless the command `mine 1` starts another"
-            );
-            warnings.push(Warning {
-                topic: "rejection".into(),
-                text,
-            });
-        }
-        warnings.splice(..0, self.replacement.as_deref().map(Warning::from));
-        self.replacement
-            .take_if(|_| !sync.progress(ctx).is_syncing());
-        warnings.extend(future_tip_warning(ctx.chain.reader(), ctx.chain.now()));
-        warnings.extend(self.port_mapping.warning(ctx, addresses, now));
-        let logged = std::mem::take(&mut self.logged);
-        for Warning { topic, text } in warnings {
-            if !logged.contains(&topic) && ctx.may_log() {
-                log::warn!("{text}");
+        let (chain, time) = (ctx.chain.reader(), ctx.chain.now());
+        let (upnp, addresses) = (&self.port_mapping, &discovery.own_addresses);
+        let slow = || Condition::slow_blocks(chain, time, now.as_secs());
+        let others = [
+            self.deep_reorg.clone(),
+            self.clocks.condition(ctx),
+            future_tip(chain, time, &ctx.config.installation.flags),
+            rejection(ctx),
+            upnp.condition(ctx, addresses, now),
+            self.low_disk_space.clone(),
+            progress
+                .undelivered
+                .then(|| describe(Obstacle::Undelivered).ordinary()),
+            Condition::behind(progress).or_else(slow),
+        ];
+        for condition in others.into_iter().flatten() {
+            if !condition.is_in(&found.conditions) {
+                found.conditions.push(condition);
             }
-            self.logged.push(topic);
-            diagnosis.warnings.push(text);
         }
-        self.published.send_replace(diagnosis);
+        self.deep_reorg.take_if(|_| !progress.is_syncing());
+        log_changes(ctx, &self.published.borrow().conditions, &found.conditions);
+        self.published.send_replace(found);
     }
 }
 
-/// Returns what keeps the node from following the peers that have more work, and whether that
-/// applies to every peer. Untrusted peers must not be able to raise a warning alone.
-fn obstacles(ctx: &Context, sync: &SyncDriver) -> (Vec<Obstacle>, bool) {
+fn log_changes(ctx: &mut Context, old: &[Condition], new: &[Condition]) {
+    for started in new.iter().filter(|it| !it.is_in(old)) {
+        match &*started.name {
+            _ if !ctx.may_log() => {}
+            // Nodes often start before their peers.
+            condition if started.is_ordinary || condition == "alone" => {
+                log::info!(condition, "{started}")
+            }
+            condition => log::warn!(condition, "{started}"),
+        }
+    }
+    for condition in old.iter().map(|it| &it.name).unique() {
+        if !new.iter().any(|it| it.name == *condition) && ctx.may_log() {
+            log::info!(condition, "the condition has ended");
+        }
+    }
+}
+
+/// Adds what keeps the node from following the peers that have more work. Untrusted peers must not
+/// be able to raise a condition, unless every peer is affected.
+fn explain_peers(ctx: &Context, sync: &SyncDriver, found: &mut Diagnosis) {
     let work = ctx.chain.reader().tip().chainwork;
     let peers = ctx.peers.iter().filter(|(_, peer)| peer.status.is_some());
-    let found: Vec<_> = peers
-        .map(|(id, peer)| (obstacle(ctx, sync, peer, work), ctx.is_trusted(id)))
-        .collect();
-    let is_stuck = found.iter().all(|(obstacle, _)| obstacle.is_some());
-    let mut obstacles: Vec<_> = found
-        .into_iter()
-        .filter_map(|(obstacle, is_trusted)| obstacle.filter(|_| is_trusted || is_stuck))
-        .collect();
-    obstacles.sort_unstable();
-    obstacles.dedup();
-    (obstacles, is_stuck)
+    let each = peers.map(|(id, peer)| (obstacle(ctx, sync, peer, work), ctx.is_trusted(id)));
+    let each = each.collect_vec();
+    let is_stuck = each.iter().all(|(obstacle, _)| obstacle.is_some());
+    let counted = each
+        .iter()
+        .filter(|(_, is_trusted)| *is_trusted || is_stuck);
+    let obstacles = counted.filter_map(|it| it.0).sorted().dedup();
+    let conditions = obstacles.map(describe).collect_vec();
+    found.stuck = conditions
+        .first()
+        .filter(|_| is_stuck)
+        .map(Condition::to_string);
+    found.conditions.extend(conditions);
+    let is_shared = |(id, peer): (&PeerId, &Peer)| peer.has_twin && ctx.is_trusted(id);
+    found.conditions.extend(ctx.peers.iter().any(is_shared).then(|| Condition::new(
+        "duplicate_peer_id",
+        "two nodes connect to this one with the same peer ID and miss blocks: one data directory is a copy of the other",
+        "stop one of them, delete its node.key and restart it",
+    )));
 }
 
 fn obstacle(ctx: &Context, sync: &SyncDriver, peer: &Peer, our_work: Work) -> Option<Obstacle> {
@@ -221,31 +216,77 @@ fn obstacle(ctx: &Context, sync: &SyncDriver, peer: &Peer, our_work: Work) -> Op
     }
 }
 
-const fn describe(obstacle: Obstacle) -> &'static str {
-    match obstacle {
-        Obstacle::FutureBlock => {
-            "a peer's chain has blocks dated too far in the future (time-too-new); check the clock of this machine and of the peer"
-        }
-        Obstacle::InvalidBlock => {
-            "a peer's chain has more work, but contains a block that this node considers invalid; if invalidateblock was used, reconsiderblock undoes it"
-        }
-        Obstacle::LowWork => "a peer's chain has less work than --minimum-chain-work requires",
-        Obstacle::Undelivered => {
-            "a peer reports a chain with more work but does not deliver it; its link may be too slow"
-        }
-    }
+fn describe(obstacle: Obstacle) -> Condition {
+    let (name, cause, remedy) = match obstacle {
+        Obstacle::FutureBlock => (
+            "wrong_clock",
+            "a peer's chain has blocks dated too far in the future (time-too-new)",
+            "check the clock of this machine and of the peer",
+        ),
+        Obstacle::InvalidBlock => (
+            "invalid_chain",
+            "a peer's chain has more work, but contains a block that this node considers invalid",
+            "if invalidateblock was used, reconsiderblock undoes it",
+        ),
+        Obstacle::LowWork => (
+            "low_work_chain",
+            "a peer's chain has less work than --minimum-chain-work requires",
+            "wait until the peer has synced, or lower that setting",
+        ),
+        Obstacle::Undelivered => (
+            "undelivered_chain",
+            "a peer has reported a chain with more work but does not deliver it",
+            "check whether that peer has left or its link is too slow, or add other peers",
+        ),
+    };
+    Condition::new(name, cause, remedy)
 }
 
-/// The setting or failure that keeps the node without peers, if there is one.
-fn isolation_fault(ctx: &Context) -> Option<String> {
-    let gate = &ctx.swarm.behaviour().gate;
-    if gate.is_closed() {
-        Some("networking is disabled by setnetworkactive".into())
-    } else if gate.allows_nobody() {
-        Some("the list of allowed peers is empty".into())
+/// A node that has never had a peer, and has met no failure, is a whole network. It is not `alone`.
+fn explain_isolation(ctx: &Context, dialer: &Dialer, has_had_peers: bool, found: &mut Diagnosis) {
+    let (swarm, installation) = (ctx.swarm.behaviour(), &ctx.config.installation);
+    let run = |call| {
+        format!(
+            "to accept peers, run: quarry{} rpc {call}",
+            installation.flags
+        )
+    };
+    let check = "check that the peer is running, and that no firewall blocks its port".to_owned();
+    let fault = if swarm.gate.is_closed() {
+        let cause = "networking is disabled by setnetworkactive";
+        Some((cause.into(), run("setnetworkactive true")))
+    } else if swarm.gate.allows_nobody() {
+        let cause = "the list of allowed peers is empty";
+        Some((cause.into(), run("setallowedpeers null")))
     } else {
-        ctx.last_failure.clone()
+        ctx.last_failure.clone().map(|cause| (cause, check.clone()))
+    };
+    let is_ordinary = fault.is_none();
+    let lan = ctx.lan_failure.as_ref().filter(|it| swarm.is_on_lan(&it.0));
+    let fault = fault.or(lan.map(|it| (format!("mDNS has found a node at {}", it.1), check)));
+    let (usual, has_waited) = (why_none_yet(ctx, dialer), ctx.startup.is_none());
+    let cause = fault.as_ref().map(|it| it.0.clone());
+    let cause = cause.or(found.conditions.first().map(Condition::to_string));
+    found.alone = cause.or(Some(usual.into()));
+    let remedy = "start another node of this network; a chain with more work will replace the blocks that this node mines alone";
+    let lacks_peers = has_waited && (has_had_peers || ctx.is_restricted());
+    if let Some((cause, remedy)) = fault.or(lacks_peers.then(|| (usual.into(), remedy.into()))) {
+        let mut alone = Condition::new("alone", format!("no peers are connected: {cause}"), remedy);
+        alone.is_ordinary = is_ordinary;
+        found.conditions.insert(0, alone);
     }
+    let remembered = installation.remembered.iter().filter(|_| has_waited);
+    found
+        .conditions
+        .extend(remembered.map(|it| it.clone().ordinary()));
+}
+
+fn rejection(ctx: &Context) -> Option<Condition> {
+    let (_, at) = ctx.startup.as_ref()?.rejection.as_ref()?;
+    let flags = &ctx.config.installation.flags;
+    let cause = format!("the peer at {at} rejects this new node, so mining waits for its chain");
+    let remedy = format!("wait; or, to start another chain, run: quarry{flags} mine 1");
+    (ctx.chain.reader().tip().height == 0).then(|| Condition::new("rejected", cause, remedy))
 }
 
 /// Why a node that has met no failure has no peers.

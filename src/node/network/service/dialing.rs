@@ -339,9 +339,7 @@ impl DialManager {
                     && let Some(at) = ways.first().and_then(|way| socket_text(&way.0))
                     && ctx.swarm.behaviour().is_on_lan(&peer)
                 {
-                    let text = format!(
-                        "{at}, but it cannot be reached ({reason}); if it is running, check that no firewall blocks that port"
-                    );
+                    let text = format!("{at}, but it cannot be reached ({reason})");
                     ctx.lan_failure = Some((peer, text));
                 }
             }

@@ -240,15 +240,15 @@ impl Discovery {
         .collect()
     }
 
-    /// Saves at once that the node has had a peer, even if that one leaves before the next tick. After
-    /// a crash too, `send` and `reset` must know that this network has other nodes.
-    pub(super) fn record_first_peer(&mut self, ctx: &mut Context) {
+    /// Starts a save that is due. One is due as soon as the node has its first peer, because after a
+    /// crash too, `send` and `reset` must know that this network has other nodes.
+    pub(super) fn save_if_due(&mut self, ctx: &mut Context) {
         if !self.store.has_had_peers && ctx.peers.counts().0 > 0 {
             self.store.record_peer();
             self.is_save_due = true;
-            if !self.is_saving {
-                self.save(ctx);
-            }
+        }
+        if self.is_save_due && !self.is_saving {
+            self.save(ctx);
         }
     }
 

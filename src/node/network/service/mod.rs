@@ -131,6 +131,7 @@ struct Service {
     diagnoser: Diagnoser,
     maintenance_timer: Timer,
     save_timer: Timer,
+    sync_log_timer: Timer,
 }
 
 impl Service {
@@ -174,7 +175,7 @@ impl Service {
                 }
             }
             self.apply_effects();
-            self.discovery.record_first_peer(&mut self.ctx);
+            self.discovery.save_if_due(&mut self.ctx);
             self.hasten(tick.as_mut());
         }
         self.shut_down().await;
@@ -665,6 +666,9 @@ impl Service {
                 self.dialing
                     .on_resolved(ctx, &mut self.discovery, target, addresses)
             }
+            TaskResult::DiskChecked(disk) => {
+                self.diagnoser.low_disk_space = disk.and_then(|it| it.1)
+            }
             TaskResult::PeersFileSaved(result) => {
                 self.discovery.is_saving = false;
                 if let Err(error) = result {
@@ -807,7 +811,7 @@ impl Service {
     fn publish_status(&mut self) {
         startup::update(&mut self.ctx, &self.dialing.dialer, self.sync.is_busy());
         let chains = self.sync.chains(&self.ctx);
-        self.diagnoser.on_chains(&mut self.ctx, chains);
+        self.diagnoser.on_chains(&self.ctx, chains);
         self.reporter
             .publish(&self.ctx, &self.discovery, &self.sync, &self.gossip);
     }

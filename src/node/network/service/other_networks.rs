@@ -12,12 +12,11 @@ use libp2p::{Multiaddr, PeerId, identify};
 use quarry_core::consensus::ChainSpec;
 
 use super::context::Context;
-use super::diagnosis::Warning;
-use crate::network::Invitation;
 use crate::network::discovery::{ip_of, is_quic, socket_text, with_listen_port};
 use crate::network::limits::INCOMPATIBLE_PEER_TIMEOUT;
 use crate::network::peers::Dialer;
 use crate::network::req_resp::info;
+use crate::network::{Condition, Invitation};
 
 /// Nodes that are remembered. Anyone can add one, which replaces the oldest.
 const MAX_NODES: usize = 32;
@@ -126,8 +125,9 @@ impl OtherNetworks {
         });
     }
 
-    /// One warning for each network. Untrusted nodes count only while this node `is_alone`.
-    pub(super) fn warnings(&self, ctx: &Context, is_alone: bool) -> Vec<Warning> {
+    /// One condition for each network. Untrusted nodes count only while this node `is_alone`.
+    pub(super) fn conditions(&self, ctx: &Context, is_alone: bool) -> Vec<Condition> {
+        let up = ctx.config.installation.up_command.as_deref();
         let is_awaited = |node: &Node| node.spec.is_none() && ctx.peers.contains(&node.id);
         self.0
             .iter()
@@ -135,27 +135,32 @@ impl OtherNetworks {
             .sorted_by_key(|node| (!node.serves_info, node.spec.is_none()))
             .unique_by(|node| &node.net)
             .take(MAX_WARNINGS)
-            .map(|node| Warning {
-                topic: format!("{} {}", node.net, node.serves_info),
-                text: node.describe(&ctx.config.up_command),
-            })
+            .map(|node| node.describe(up.unwrap_or("quarry up")))
             .collect()
     }
 }
 
 impl Node {
-    fn describe(&self, up: &str) -> String {
+    fn describe(&self, up: &str) -> Condition {
         let (net, at) = (&self.net, socket_text(&self.address).unwrap_or_default());
-        if let Some(spec) = &self.spec
+        let (details, remedy) = if let Some(spec) = &self.spec
             && let Some(invitation) = Invitation::new(spec.chain_id(), &self.address)
         {
-            let name = &spec.name;
-            return format!(
-                "the node at {at} is on another network, '{name}' (chain id {net}); either it joins this network, or you stop this node and run: {up} --join {invitation}"
-            );
-        }
-        format!(
-            "the node at {at} is on another network (chain id {net}), and has not sent its chain spec; to join that network, save the output of `quarry chain show` on that node as FILE, stop this node and run: {up} --chain FILE"
-        )
+            (
+                format!(", '{}' (chain id {net})", spec.name),
+                format!(
+                    "either it joins this network, or you stop this node and run: {up} --join {invitation}"
+                ),
+            )
+        } else {
+            (
+                format!(" (chain id {net}), and has not sent its chain spec"),
+                format!(
+                    "to join that network, save the output of `quarry chain show` on that node as FILE, stop this node and run: {up} --chain FILE"
+                ),
+            )
+        };
+        let cause = format!("the node at {at} is on another network{details}");
+        Condition::new("other_network", cause, remedy)
     }
 }

@@ -6,7 +6,7 @@ use libp2p::{Multiaddr, upnp};
 use quarry_core::util::log;
 
 use super::context::Context;
-use super::diagnosis::Warning;
+use crate::network::Condition;
 use crate::network::discovery::OwnAddresses;
 use crate::network::limits::UPNP_TIMEOUT;
 
@@ -53,18 +53,18 @@ impl PortMapping {
         }
     }
 
-    pub(super) fn warning(
+    pub(super) fn condition(
         &self,
         ctx: &Context,
         addresses: &OwnAddresses,
         now: Duration,
-    ) -> Option<Warning> {
+    ) -> Option<Condition> {
         // libp2p has no event for a request that the router rejects.
         let is_late = ctx.config.upnp && now >= UPNP_TIMEOUT && addresses.mapped.is_empty();
         let rejected = "the router does not forward the port, which another machine may use";
         let cause = self.0.or(is_late.then_some(rejected))?;
-        Some(Warning::from(&*format!(
-            "--upnp has failed: {cause}; to be reached from the Internet, forward a port and pass --external-address, or join a node that is reachable"
-        )))
+        let remedy = "to be reached from the Internet, forward a port and pass --external-address, or join a node that is reachable";
+        let cause = format!("--upnp has failed: {cause}");
+        Some(Condition::new("upnp_failed", cause, remedy))
     }
 }

@@ -1,7 +1,5 @@
 //! Reports the network status and peer details to handles.
 
-use std::time::Duration;
-
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use quarry_core::util::{log, millis};
@@ -17,16 +15,18 @@ use crate::network::sync::PeerChains;
 use crate::network::transport::Bandwidth;
 use crate::network::{NetworkMetrics, NetworkStatus, PeerDetails, PeerInfo, SyncProgress};
 
-/// Minimum interval between log lines about the progress of a sync.
-const SYNC_LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// Logs the progress of a sync, if one is running.
+pub(super) fn log_sync(progress: SyncProgress) {
+    if progress.is_syncing() {
+        log::info!("{progress}");
+    }
+}
 
 /// Owns the status channel and the bandwidth counters.
 pub(super) struct Reporter {
     status: watch::Sender<NetworkStatus>,
     peer_chains: watch::Sender<PeerChains>,
     bandwidth: Bandwidth,
-    /// When progress was last logged, and what it was, until the node is synced.
-    logged: Option<(Duration, SyncProgress)>,
 }
 
 impl Reporter {
@@ -39,23 +39,11 @@ impl Reporter {
             status,
             peer_chains,
             bandwidth,
-            logged: None,
         }
     }
 
     pub(super) fn received_bytes(&self) -> u64 {
         self.bandwidth.total().received
-    }
-
-    /// Logs the progress of a sync, and its end.
-    pub(super) fn log_sync(&mut self, now: Duration, progress: SyncProgress) {
-        let is_due = self.logged.map_or(progress.is_behind(), |(at, old)| {
-            !progress.is_behind() || old != progress && now >= at + SYNC_LOG_INTERVAL
-        });
-        if is_due {
-            log::info!("{progress}");
-            self.logged = progress.is_behind().then_some((now, progress));
-        }
     }
 
     /// Passes each peer's byte counters to its activity record.

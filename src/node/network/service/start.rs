@@ -41,7 +41,7 @@ use crate::network::gossip::MeshSize;
 use crate::network::limits::COMMAND_BUFFER;
 use crate::network::peers::{Dialer, Source, load_or_create_identity};
 use crate::network::sync::{PeerChains, SyncState};
-use crate::network::transport::{Bandwidth, NetworkKey, Shaper};
+use crate::network::transport::{Bandwidth, NetworkKey, Shaper, short_reason};
 use crate::network::{
     AddressError, Config, ControlError, Controls, Diagnosis, NetworkError, NetworkHandle,
     NetworkMetrics, NetworkStatus, behaviour,
@@ -124,7 +124,7 @@ pub(crate) fn start(
                 .listen_on(address.clone())
                 .map_err(|error| NetworkError::Listen {
                     address: address.to_string(),
-                    reason: error.to_string(),
+                    reason: short_reason(&error),
                 })?;
         }
     }
@@ -205,6 +205,7 @@ pub(crate) fn start(
             diagnoser: Diagnoser::new(diagnosis),
             maintenance_timer: Timer::new(MAINTENANCE_INTERVAL),
             save_timer: Timer::new(SAVE_INTERVAL),
+            sync_log_timer: Timer::new(super::ticks::SYNC_LOG_INTERVAL),
         };
         service.ctx.startup = is_connecting.then_some(startup);
         service.set_allowed(allowed);

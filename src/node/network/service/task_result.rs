@@ -112,6 +112,8 @@ pub(super) enum TaskResult {
         target: TargetId,
         addresses: io::Result<Vec<SocketAddr>>,
     },
+    /// The free disk space was measured.
+    DiskChecked(Option<(u64, Option<crate::network::Condition>)>),
     /// The peers file was written.
     PeersFileSaved(io::Result<()>),
     /// The chain has stopped or failed.

@@ -10,13 +10,17 @@ use quarry_core::util::millis;
 use tokio::time::{Instant, Sleep};
 
 use super::context::Outgoing;
-use super::{Service, bans, connections, dialing, discovery, status_exchange, tx_validation};
+use super::{
+    Service, bans, connections, dialing, discovery, reporter, status_exchange, tx_validation,
+};
 use crate::network::compact::CompactBlocks;
 
 /// Interval of the fast ticks, which is also the shortest delay of a transaction batch.
 const TICK: Duration = Duration::from_millis(100);
 /// Interval of the ticks of a node whose allowed peers are all connected and have nothing new.
 pub(super) const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// Interval between log lines about the progress of a sync.
+pub(super) const SYNC_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Service {
     /// Moves `tick` forward if work is waiting for it.
@@ -55,7 +59,6 @@ impl Service {
     fn has_short_deadline(&self) -> bool {
         let ctx = &self.ctx;
         self.gossip.has_waiting_messages()
-            || self.discovery.is_save_due
             || ctx.has_open_requests()
             || self.server.has_open_requests()
             || self.sync.machine.is_syncing()
@@ -80,9 +83,6 @@ impl Service {
             self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
         }
         self.discovery.is_save_due |= self.save_timer.fire(now);
-        if self.discovery.is_save_due && !self.discovery.is_saving {
-            self.discovery.save(&mut self.ctx);
-        }
         if self.gossip.take_rebroadcast_due(now) {
             let mempool = self.ctx.mempool.clone();
             self.ctx
@@ -128,10 +128,11 @@ impl Service {
             self.discovery.kademlia_tick(ctx, now);
         }
         self.gossip.check_liveness(ctx, now);
-        let addresses = &self.discovery.own_addresses;
         self.diagnoser
-            .update(ctx, &self.dialing.dialer, &self.sync, addresses);
+            .update(ctx, &self.dialing.dialer, &self.sync, &self.discovery);
         self.publish_status();
-        self.reporter.log_sync(now, self.sync.progress(&self.ctx));
+        if self.sync_log_timer.fire(now) {
+            reporter::log_sync(self.sync.progress(&self.ctx));
+        }
     }
 }

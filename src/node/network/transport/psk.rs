@@ -10,6 +10,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use libp2p::pnet::{PnetConfig, PreSharedKey};
+use quarry_core::util::format::shell_word;
 use quarry_core::util::input::read_stream;
 use zeroize::Zeroizing;
 
@@ -28,7 +29,7 @@ pub enum NetworkKeyError {
     #[error("the network key {} is not a regular file", .0.display())]
     NotAFile(PathBuf),
     /// The file is accessible to other users.
-    #[error("the network key {} is accessible to other users (mode {mode:04o}); restrict it with: chmod 600 FILE", .path.display())]
+    #[error("the network key {} is accessible to other users (mode {mode:04o}); unless its file system has fixed modes, as exFAT does, restrict it with: chmod 600 {}", .path.display(), shell_word(.path))]
     WrongMode {
         /// Path of the key file.
         path: PathBuf,
@@ -36,7 +37,7 @@ pub enum NetworkKeyError {
         mode: u32,
     },
     /// The file does not have the `swarm.key` format.
-    #[error("invalid network key file {}: expected {what}; create one with: quarry network-key new", .path.display())]
+    #[error("invalid network key file {}: expected {what}; copy it again from a node of the network", .path.display())]
     Malformed {
         /// Path of the key file.
         path: PathBuf,
@@ -139,7 +140,6 @@ pub fn create_network_key(path: &Path) -> Result<(), NetworkKeyError> {
     hex::encode_to_slice(&key[..], &mut digits[..]).expect("64 digits are 32 bytes");
     let mut options = OpenOptions::new();
     options.write(true).create_new(true);
-    #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.open(path).map_err(|source| match source.kind() {
         io::ErrorKind::AlreadyExists => NetworkKeyError::Exists(path.into()),
@@ -154,7 +154,6 @@ pub fn create_network_key(path: &Path) -> Result<(), NetworkKeyError> {
     write().map_err(failed)
 }
 
-#[cfg(unix)]
 fn check_mode(file: &File, path: &Path) -> io::Result<Result<(), NetworkKeyError>> {
     use std::os::unix::fs::PermissionsExt;
     let mode = file.metadata()?.permissions().mode() & 0o7777;
@@ -166,12 +165,6 @@ fn check_mode(file: &File, path: &Path) -> io::Result<Result<(), NetworkKeyError
             mode,
         }),
     })
-}
-
-// On other platforms, the directory's access control list protects the file.
-#[cfg(not(unix))]
-fn check_mode(_: &File, _: &Path) -> io::Result<Result<(), NetworkKeyError>> {
-    Ok(Ok(()))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use settings::NodeSettings;
 
 use crate::explorer::{BroadcastPolicy, CorsOrigin};
 use crate::miner::{AutoMining, CpuShare, HashRate, Kernel, Niceness, ThreadCount};
-use crate::network::{Controls, UP_COMMAND};
+use crate::network::{Controls, Installation};
 use crate::node::datadir::{DataDir, NetworkDir};
 use crate::rpc::RpcUser;
 
@@ -52,8 +52,8 @@ pub struct Config {
     pub external_addresses: Vec<String>,
     /// Makes the router forward the P2P port.
     pub upnp: bool,
-    /// The start of a command line that runs another network's node in place of this one.
-    pub up_command: String,
+    /// What the node's conditions need to know.
+    pub installation: Installation,
     /// Manual peers, to which the node stays connected.
     pub peers: Vec<String>,
     /// Nodes to dial for initial peer discovery.
@@ -119,7 +119,7 @@ impl Config {
             kademlia: settings.kademlia.unwrap_or(false),
             external_addresses: settings.external_address.unwrap_or_default(),
             upnp: settings.upnp.unwrap_or(false),
-            up_command: UP_COMMAND.into(),
+            installation: Installation::default(),
             peers: settings.peer.unwrap_or_default(),
             bootnodes: settings.bootnode.unwrap_or_default(),
             network_key_file: settings.network_key_file,

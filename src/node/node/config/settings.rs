@@ -239,6 +239,19 @@ impl NodeSettings {
     /// # Errors
     /// [`SettingsError`] if the file is unreadable or invalid.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
+        Self::read_with(path, parse)
+    }
+
+    /// Like [`Self::read`], but skips the lines that are invalid on their own.
+    pub fn read_valid_lines(path: &Path) -> Self {
+        let parse = |text: &str| Ok(text.lines().flat_map(parse).fold(Self::default(), Self::or));
+        Self::read_with(path, parse).unwrap_or_default()
+    }
+
+    fn read_with(
+        path: &Path,
+        parse: fn(&str) -> Result<Self, String>,
+    ) -> Result<Self, SettingsError> {
         let text = read_small_file(path).map_err(|source| SettingsError::Unreadable {
             path: path.to_owned(),
             source,
@@ -354,7 +367,8 @@ impl NodeSettings {
 /// Parses the text of a configuration file.
 fn parse(text: &str) -> Result<NodeSettings, String> {
     let describe = |error| input::toml_error(text, &error);
-    let document = DeTable::parse(text).map_err(describe)?;
+    let quotes = "; text needs quotes, as in peer = \"192.0.2.7:7667\"";
+    let document = DeTable::parse(text).map_err(|error| describe(error) + quotes)?;
     check_keys(text, document.get_ref())?;
     NodeSettings::deserialize(toml::de::Deserializer::from(document)).map_err(describe)
 }
@@ -369,7 +383,7 @@ fn check_keys(text: &str, document: &DeTable<'_>) -> Result<(), String> {
         None => Ok(()),
         Some(key) => Err(format!(
             "{}: unknown key; keys are the flags of `quarry up` without the leading dashes, such \
-             as no-mine = true",
+             as no-mine = true, except detach, ephemeral, join and most global options",
             input::position(text, key.span().start)
         )),
     }

@@ -13,8 +13,8 @@ use std::time::Duration;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::create_private_dir_all;
 
-use super::DataDir;
 use super::erase::is_directory;
+use super::{DataDir, NetworkDir};
 use crate::node::config::small_file::read_small_file;
 
 /// The extension that follows the network's name. No network name contains a dot.
@@ -73,17 +73,17 @@ impl DataDir {
         Some(text)
     }
 
-    /// Lists the paths that may be network directories, including those of ephemeral nodes.
+    /// Lists the entries that may be network directories, including those of ephemeral nodes.
     #[doc(hidden)]
-    pub fn network_paths(&self) -> impl Iterator<Item = PathBuf> {
+    pub fn networks(&self) -> impl Iterator<Item = NetworkDir> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
         entries
             .map(|entry| entry.path())
             .map(|path| match path.file_stem() {
                 Some(name) if path.extension() == Some(EXTENSION.as_ref()) && is_locked(&path) => {
-                    path.join(name)
+                    NetworkDir(path.join(name))
                 }
-                _ => path,
+                _ => NetworkDir(path),
             })
     }
 }

@@ -5,6 +5,13 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
+use quarry_core::os::locks;
+use rustix::fs::{FlockOperation, fcntl_lock};
+use rustix::io::Errno;
+
+use super::NetworkDir;
+use crate::rpc::{Client, NodeFile};
+
 /// Holds a database's `LOCK` file, which keeps all other processes, including those in other
 /// containers, from opening the database.
 ///
@@ -20,32 +27,45 @@ impl DatabaseLock {
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(false);
         let file = options.open(path.join("LOCK"))?;
-        Ok(lock(&file)?.then_some(Self { _file: file }))
+        match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
+            Ok(()) => Ok(Some(Self { _file: file })),
+            Err(Errno::ACCESS | Errno::AGAIN) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
     }
 }
 
-#[cfg(unix)]
-fn lock(file: &File) -> io::Result<bool> {
-    use rustix::fs::{FlockOperation, fcntl_lock};
-    use rustix::io::Errno;
+/// What runs in a network's directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Occupant {
+    /// A node with this process ID, which may be that of another container.
+    Node(u32),
+    /// A command, or a node that is starting or stopping.
+    Process,
+}
 
-    match fcntl_lock(file, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => Ok(true),
-        Err(Errno::ACCESS | Errno::AGAIN) => Ok(false),
-        Err(error) => Err(error.into()),
+impl NetworkDir {
+    /// Returns what holds the database's lock. `node.json` alone may be left from a killed node.
+    #[doc(hidden)]
+    pub fn occupant(&self) -> Option<Occupant> {
+        let holder = self.lock_holder_pid();
+        let is_locked = locks::is_held(&self.database().join("LOCK"));
+        let is_holder = |pid: &u32| is_locked && holder.is_none_or(|it| it == *pid);
+        // A node releases the lock while it restores a snapshot, and has another ID in a container.
+        let responding = || Some(Client::find(self.path()).ok()?.node().pid);
+        let node = self.recorded_pid().filter(is_holder).or_else(responding);
+        node.map(Occupant::Node)
+            .or(is_locked.then_some(Occupant::Process))
+    }
+
+    /// Returns the process ID in `node.json`. That process may no longer be running.
+    pub(crate) fn recorded_pid(&self) -> Option<u32> {
+        Some(NodeFile::read(self.path()).ok()??.pid)
     }
 }
 
-/// On other platforms RocksDB opens the file exclusively, so a successful open proves that it is
-/// unlocked.
-#[cfg(not(unix))]
-fn lock(_: &File) -> io::Result<bool> {
-    Ok(true)
-}
-
-/// Returns the ID of the process that holds the lock of the database in `path`, for use in
-/// messages. `None` does not prove that the database is unlocked: Linux does not list processes in
-/// other containers.
+/// Returns the ID of the process that holds the lock of the database in `path`, unless that is in
+/// another container.
 pub(crate) fn lock_holder(path: &Path) -> Option<u32> {
-    quarry_core::os::locks::holder(&path.join("LOCK"))
+    locks::holder(&path.join("LOCK"))
 }

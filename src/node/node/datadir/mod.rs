@@ -32,10 +32,10 @@ pub(super) mod reindex;
 mod reset;
 mod restore;
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use itertools::Itertools;
 use lock::lock_holder;
 use quarry_core::consensus::{ChainSpec, SpecError};
 use quarry_core::os::files::{Readers, create_private_dir_all, write_atomic};
@@ -139,14 +139,10 @@ impl DataDir {
     /// Returns the subdirectories that hold a chain of a custom (not built-in) network, sorted by
     /// name.
     pub fn custom_networks(&self) -> Vec<NetworkDir> {
-        let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        let mut paths: Vec<PathBuf> = entries
-            .filter(|entry| entry.file_name() != "dev" && entry.file_name() != "regtest")
-            .map(|entry| entry.path())
-            .collect();
-        paths.sort();
-        let networks = paths.into_iter().map(NetworkDir);
-        networks.filter(NetworkDir::has_chain).collect()
+        let is_built_in = |path: &Path| path.ends_with("dev") || path.ends_with("regtest");
+        let is_custom = |it: &NetworkDir| it.0.parent() == Some(&self.0) && !is_built_in(&it.0);
+        let chains = self.networks().filter(|it| is_custom(it) && it.has_chain());
+        chains.sorted_by(|a, b| a.0.cmp(&b.0)).collect()
     }
 
     /// Loads the chain spec selected by `choice`: `dev`, `regtest`, a spec file or a database
@@ -240,6 +236,16 @@ impl NetworkDir {
     /// OS does not reveal it.
     pub fn lock_holder_pid(&self) -> Option<u32> {
         lock_holder(&self.database())
+    }
+
+    /// Returns the directories that a link or a mount may put on different disks.
+    #[doc(hidden)]
+    pub fn storage_dirs(&self) -> Vec<PathBuf> {
+        self.database()
+            .ancestors()
+            .take(3)
+            .map(Path::to_owned)
+            .collect()
     }
 
     /// Returns the path of the RPC cookie.

@@ -9,7 +9,7 @@ use quarry_core::consensus::ChainSpec;
 use tokio_util::sync::CancellationToken;
 
 use super::NetworkDir;
-use super::reindex::recorded_pid;
+use super::lock::Occupant;
 use crate::chain::{self, ChainError, ChainHandle, ChainOptions, ChainWriter};
 use crate::rpc::Client;
 use crate::storage::StorageError;
@@ -119,16 +119,11 @@ pub(crate) fn open(
 pub(super) fn in_use(dir: &NetworkDir) -> OpenError {
     OpenError::InUse {
         path: dir.path().to_owned(),
-        pid: running_node(dir),
+        pid: match dir.occupant() {
+            Some(Occupant::Node(pid)) => Some(pid),
+            _ => None,
+        },
     }
-}
-
-/// Returns the process ID in `node.json`, unless a different process is known to hold the database
-/// lock. The file may be left over from a killed node.
-fn running_node(dir: &NetworkDir) -> Option<u32> {
-    let pid = recorded_pid(dir)?;
-    let holder = dir.lock_holder_pid();
-    holder.is_none_or(|holder| holder == pid).then_some(pid)
 }
 
 pub(super) fn check_unfinished(dir: &NetworkDir) -> Result<(), OpenError> {

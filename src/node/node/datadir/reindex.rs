@@ -25,7 +25,6 @@ use quarry_core::consensus::ChainSpec;
 use super::NetworkDir;
 use super::lock::{DatabaseLock, lock_holder};
 use crate::chain::{self, ChainError, Outcome, ReindexError, Reindexed};
-use crate::rpc::NodeFile;
 use crate::storage::{StorageError, mentions_disk_failure};
 
 /// Name prefix of old databases that were kept after a reindex. A number follows it.
@@ -321,16 +320,10 @@ fn link_files(from: &Path, to: &Path) -> Result<PathBuf, RebuildError> {
 }
 
 /// Returns true if `path` is a symbolic link or a mount point, which a rename cannot replace.
-#[cfg(unix)]
 fn is_link_or_mount(path: &Path) -> io::Result<bool> {
     use std::os::unix::fs::MetadataExt;
     let is_link = fs::symlink_metadata(path)?.is_symlink();
     Ok(is_link || fs::metadata(path)?.dev() != fs::metadata(parent(path))?.dev())
-}
-
-#[cfg(not(unix))]
-fn is_link_or_mount(path: &Path) -> io::Result<bool> {
-    Ok(fs::symlink_metadata(path)?.is_symlink())
 }
 
 fn lock(dir: &NetworkDir) -> Result<DatabaseLock, RebuildError> {
@@ -388,10 +381,4 @@ fn io_error(path: &Path) -> impl Fn(io::Error) -> RebuildError {
         path: path.to_owned(),
         source,
     }
-}
-
-/// Returns the process ID in `node.json`. That process may no longer be running.
-pub(crate) fn recorded_pid(dir: &NetworkDir) -> Option<u32> {
-    let file = NodeFile::read(dir.path()).ok().flatten();
-    file.map(|file| file.pid)
 }

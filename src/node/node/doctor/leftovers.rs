@@ -29,7 +29,7 @@ pub(super) fn check_ephemeral(
     quarry: &dyn Fn(&str) -> String,
 ) {
     if let Some(death) = dir.ephemeral_death(spec) {
-        let why = "commands for this network fail until its data is deleted";
+        let why = "commands for this network fail until the fix has deleted its data; the fix reports the death a last time";
         found.problem(death, why, Some(quarry("stop")));
     }
 }
@@ -120,7 +120,7 @@ mod tests {
             let settings = dir.settings_file();
             let quarry = |command: &str| format!("quarry {command}");
             let found = examine(&dir, Some("dev"), None, &settings, &quarry, &mut |_| {});
-            let fixes = found.findings.into_iter().map(|one| (one.what, one.fix));
+            let fixes = found.findings.into_iter().map(|one| (one.what, one.mend));
             fixes.collect::<Vec<_>>()
         };
         let advised = advice();

@@ -2,7 +2,6 @@
 //! where possible, a shell command that fixes it.
 
 mod chain_spec;
-pub(super) mod compat;
 mod leftovers;
 mod optional_files;
 mod permissions;
@@ -16,13 +15,14 @@ use std::iter;
 use std::path::{Path, PathBuf};
 
 use quarry_core::consensus::ChainSpec;
+use quarry_core::os::files::sync_dir;
 use quarry_core::primitives::Amount;
+use quarry_core::util::format::shell_word;
 
 use crate::chain::{ChainError, inspect};
-use crate::network::{self, NetworkError, check_identity, check_network_key};
+use crate::network::{self, Condition, NetworkError, check_identity, check_network_key};
 use crate::node::config::settings::NodeSettings;
-use crate::node::datadir::lock::lock_holder;
-use crate::node::datadir::reindex::recorded_pid;
+use crate::node::datadir::lock::{Occupant, lock_holder};
 use crate::node::datadir::{DataDir, NetworkDir};
 use crate::rpc::results::GetBlockchainInfo;
 use crate::rpc::{Client, ClientError};
@@ -31,9 +31,6 @@ use crate::storage::StorageError;
 /// Name of the fact that holds the data directory's path. The JSON key `data_folder` of `quarry
 /// doctor` is derived from it, so it must not change.
 pub const DATADIR_FACT: &str = "Data folder";
-
-/// Free disk space, in bytes, below which a problem is reported: the node could soon fail to write.
-const LITTLE_SPACE: u64 = 256 << 20;
 
 /// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +51,7 @@ pub struct Finding {
     /// Its consequence for the user.
     pub why: String,
     /// A shell command that fixes it, or `None` if no single command does.
-    pub fix: Option<String>,
+    pub mend: Option<String>,
 }
 
 /// The result of [`examine`].
@@ -90,7 +87,7 @@ impl DoctorReport {
             level,
             what,
             why: why.to_owned(),
-            fix,
+            mend: fix,
         });
     }
 }
@@ -140,12 +137,13 @@ pub fn examine(
             return found;
         }
     }
-    check_space(&mut found, path);
-    if !permissions::is_allowed(&mut found, dir, &quarry("doctor")) {
+    let chain = dir.chain(choice);
+    let dirs = chain.as_ref().map(|spec| dir.network(spec).storage_dirs());
+    let has_usable_disks = check_disks(&mut found, &dirs.unwrap_or_else(|_| vec![path.to_owned()]));
+    if !has_usable_disks || !permissions::is_allowed(&mut found, dir, &quarry("doctor")) {
         return found;
     }
     check_settings(&mut found, settings, &dir.settings_file());
-    let chain = dir.chain(choice);
     wallet::check_all(&mut found, dir, wallet, chain.as_ref().ok(), quarry);
     optional_files::check_datadir(&mut found, path);
     leftovers::check_datadir(&mut found, path);
@@ -165,7 +163,6 @@ pub fn examine(
     found
 }
 
-#[cfg(unix)]
 fn check_mode(found: &mut DoctorReport, path: &Path, it: &fs::Metadata) {
     use std::os::unix::fs::PermissionsExt;
 
@@ -180,34 +177,31 @@ fn check_mode(found: &mut DoctorReport, path: &Path, it: &fs::Metadata) {
             "{} is writable by other users (mode {mode:03o})",
             path.display()
         );
-        let why = "they could replace the wallet or the chain database";
+        let why = "they could replace the wallet or the chain database; if its file system has fixed modes, as exFAT does, move it elsewhere instead";
         found.problem(what, why, Some(format!("chmod go-w {}", shell_word(path))));
     }
 }
 
-#[cfg(not(unix))]
-fn check_mode(_: &mut DoctorReport, _: &Path, _: &fs::Metadata) {}
-
-fn check_space(found: &mut DoctorReport, path: &Path) {
-    match fs4::available_space(path) {
-        Ok(free) => {
-            found
-                .facts
-                .push(("Free space", format!("{} MiB", free >> 20)));
-            if free < LITTLE_SPACE {
-                let what = format!("only {} MiB of disk space is free", free >> 20);
-                found.problem(
-                    what,
-                    "the node stops when the disk is full: free some space",
-                    None,
-                );
-            }
-        }
-        Err(error) => {
-            let what = format!("cannot determine the free disk space: {error}");
-            found.note(what, "the node stops when the disk is full", None);
+/// Checks the disks of `dirs`. Returns false if no node can run on them.
+fn check_disks(found: &mut DoctorReport, dirs: &[PathBuf]) -> bool {
+    if let Some((free, low)) = Condition::of_disks(dirs) {
+        found
+            .facts
+            .push(("Free space", format!("{} MiB", free >> 20)));
+        if let Some(low) = low {
+            found.problem(format!("{}: {}", low.name, low.cause), &low.remedy, None);
         }
     }
+    let mut errors = dirs.iter().filter_map(|dir| sync_dir(dir).err());
+    let Some(error) = errors.find(|it| it.kind() == io::ErrorKind::Unsupported) else {
+        return true;
+    };
+    found.problem(
+        error.to_string(),
+        "the node cannot store a chain there",
+        None,
+    );
+    false
 }
 
 /// Checks the configuration file `file`. It may be absent if it is the default path, `usual`.
@@ -224,13 +218,9 @@ fn check_settings(found: &mut DoctorReport, file: &Path, usual: &Path) {
             }
         }
         Err(_) if file == usual && !file.exists() => {}
-        Err(error) if !file.exists() => {
-            let why = "every command fails while --config or QUARRY_CONFIG names a missing file";
-            found.problem(error.to_string(), why, None);
-        }
         Err(error) => {
-            let why = "every command reads this file: correct it, or move it aside";
-            found.problem(error.to_string(), why, Some(move_aside_command(file)));
+            let why = "the node and most commands fail until you correct this file, or the --config that names it";
+            found.problem(error.to_string(), why, None);
         }
     }
 }
@@ -301,55 +291,59 @@ fn is_broken(dir: &NetworkDir, spec: &ChainSpec) -> bool {
 /// Reports whether a node is running. Returns true if a node or any other process is using the
 /// database.
 fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
-    let holder = lock_holder(&dir.database());
-    match Client::find(dir.path()) {
-        Ok(client) => {
-            let pid = client.node().pid;
-            found.facts.push((
-                "Node",
-                format!("running (process {pid}); only some database checks are possible"),
-            ));
-            let info = client.get::<GetBlockchainInfo>("getblockchaininfo", serde_json::json!([]));
-            let (sync, warnings) = info.map(|it| (it.sync, it.warnings)).unwrap_or_default();
-            found.facts.extend(sync.map(|it| ("Sync", it.to_string())));
-            for warning in warnings {
-                let why = "the running node reports this; its stored data is not affected";
-                found.note(warning, why, None);
-            }
-            return true;
+    let occupant = dir.occupant();
+    let state = match (occupant, dir.lock_holder_pid()) {
+        (Some(Occupant::Node(pid)), _) => {
+            format!("running (process {pid}); only some database checks are possible")
         }
-        Err(ClientError::Stale { .. }) if holder.is_none() => found.note(
-            format!(
-                "{} and .cookie are left over from a node that was killed{}",
-                dir.node_file().display(),
-                recorded_pid(dir).map_or_else(String::new, |pid| format!(" (process {pid})"))
-            ),
-            "commands ignore these files, and the node replaces them at its next start",
-            None,
-        ),
-        Err(ClientError::NotRunning(_) | ClientError::Stale { .. }) => {}
+        (Some(_), Some(pid)) => format!("process {pid} has the database open"),
+        (Some(_), None) => "a process in another container has the database open".to_owned(),
+        (None, _) => "not running".to_owned(),
+    };
+    found.facts.push(("Node", state));
+    let info = |client: Client| {
+        client.get::<GetBlockchainInfo>("getblockchaininfo", serde_json::json!([]))
+    };
+    match Client::find(dir.path()).and_then(info) {
+        Ok(info) => {
+            found
+                .facts
+                .extend(info.sync.map(|it| ("Sync", it.to_string())));
+            // The disks have been measured here, where too little space is a problem.
+            for it in info
+                .conditions
+                .iter()
+                .filter(|it| it.name != "low_disk_space")
+            {
+                found.note(format!("{}: {}", it.name, it.cause), &it.remedy, None);
+            }
+        }
+        Err(ClientError::NotRunning(_)) => {}
         Err(ClientError::File { path, source }) => {
             let what = format!("cannot read {}: {source}", path.display());
             let why =
                 "commands use this file to find the running node; if one is running, restart it";
             found.note(what, why, Some(format!("rm {}", shell_word(&path))));
         }
+        Err(ClientError::Stale { .. }) if occupant.is_none() => found.note(
+            format!(
+                "{} and .cookie are left over from a node that was killed{}",
+                dir.node_file().display(),
+                dir.recorded_pid()
+                    .map_or_else(String::new, |pid| format!(" (process {pid})"))
+            ),
+            "commands ignore these files, and the node replaces them at its next start",
+            None,
+        ),
         Err(error) => {
-            let why = match holder {
-                Some(_) => "a process has the database open but does not respond to RPC",
-                None => "commands cannot determine whether a node is running",
-            };
-            let remove = format!("rm {}", shell_word(&dir.node_file()));
-            found.note(error.to_string(), why, holder.is_none().then_some(remove));
+            let why = "a process that has the database open may be starting, stopping or suspended, or in another container";
+            let remove = occupant
+                .is_none()
+                .then(|| format!("rm {}", shell_word(&dir.node_file())));
+            found.note(error.to_string(), why, remove);
         }
     }
-    match holder {
-        Some(pid) => found
-            .facts
-            .push(("Node", format!("process {pid} has the database open"))),
-        None => found.facts.push(("Node", "not running".to_owned())),
-    }
-    holder.is_some()
+    occupant.is_some()
 }
 
 /// Checks the libp2p identity key, from which the peer ID is derived.
@@ -407,7 +401,7 @@ fn check_database(
             found.note(
                 what,
                 "stop the node for a complete check",
-                Some(quarry("rpc stop")),
+                Some(quarry("stop")),
             );
             return;
         }
@@ -504,17 +498,6 @@ fn backup_path(path: &Path) -> PathBuf {
 
 fn move_aside_command(path: &Path) -> String {
     format!("mv {} {}", shell_word(path), shell_word(&backup_path(path)))
-}
-
-/// Quotes a path, if necessary, so that a POSIX shell reads it as one word.
-pub fn shell_word(path: &Path) -> String {
-    let text = path.display().to_string();
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@,=".contains(c);
-    if !text.is_empty() && text.chars().all(plain) {
-        text
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use crate::node::datadir::DataDir;
 /// current user. The directory alone says little: a container's volume often has another owner.
 pub fn other_owner(dir: &DataDir) -> Option<u32> {
     let owner = owner_of(dir.path()).filter(|it| ![0, geteuid().as_raw()].contains(it))?;
-    let databases = dir.network_paths().map(|network| network.join("db"));
+    let databases = dir.networks().map(|network| network.database());
     let mut data = databases.chain([dir.wallet_file()]);
     data.any(|path| owner_of(&path) == Some(owner))
         .then_some(owner)

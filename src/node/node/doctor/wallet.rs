@@ -116,7 +116,7 @@ fn fix_for(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option
     };
     let (why, fix) = match error {
         WalletError::WrongMode { path, .. } if path == wallet => (
-            "any user who can read the file can spend its coins",
+            "any user who can read the file can spend its coins; if its file system has fixed modes, as exFAT does, move the data directory instead",
             close(path),
         ),
         WalletError::WrongMode { path, .. } => (
@@ -208,7 +208,7 @@ mod tests {
             };
             assert_eq!(damaged.level, Level::Problem);
             let fix = format!("{} && {restore}", move_aside_command(file));
-            assert_eq!(damaged.fix, Some(fix));
+            assert_eq!(damaged.mend, Some(fix));
             assert!(damaged.why.contains("cp BACKUP"), "{}", damaged.why);
             fs::write(file, whole).expect("the directory is writable");
         }
@@ -220,7 +220,7 @@ mod tests {
         let tmp = tempfile::tempdir().expect("create a directory");
         let dir = DataDir::new(tmp.path());
         let found = diagnose_chain(&dir, "dev", Some("shop"));
-        let mut fixes = found.findings.iter().map(|one| one.fix.as_deref());
+        let mut fixes = found.findings.iter().map(|one| one.mend.as_deref());
         let create = "quarry --wallet shop create-wallet";
         assert!(!found.is_healthy() && fixes.any(|fix| fix == Some(create)));
 
@@ -254,7 +254,7 @@ mod tests {
         let found = diagnose_chain(&dir, "dev", None);
         let fix = of_file(&found, &file)
             .first()
-            .and_then(|one| one.fix.clone());
+            .and_then(|one| one.mend.clone());
         let fix = fix.expect("a command");
         let mut shell = std::process::Command::new("sh");
         let done = shell.args(["-c", &fix]).status().expect("run sh");

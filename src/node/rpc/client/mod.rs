@@ -37,7 +37,7 @@ pub enum ClientError {
     #[error("no node is running on {}; start one with `quarry up`", .0.display())]
     NotRunning(PathBuf),
     /// `node.json` exists, but nothing listens at the address it names.
-    #[error("cannot connect to {address} (from {}); the node was killed, or is starting or stopping", .file.display())]
+    #[error("cannot connect to {address} (from {}); the node has exited, is starting or stopping, or runs in another container", .file.display())]
     Stale {
         /// Path of `node.json`.
         file: PathBuf,

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::fields::buffered_float;
-use crate::network::SyncProgress;
+use crate::network::{Condition, SyncProgress};
 
 /// The result of `getblockchaininfo`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -30,6 +30,9 @@ pub struct GetBlockchainInfo {
     pub(crate) size_on_disk: u64,
     pub(crate) pruned: bool,
     pub warnings: Vec<String>,
+    /// Releases up to db77eff lack this.
+    #[serde(default)]
+    pub conditions: Vec<Condition>,
 }
 
 /// The verbose result of `getblockheader`, which is also the start of [`GetBlock`].

@@ -110,7 +110,7 @@ impl Node {
     }
 
     fn warns(&self, words: &str) -> bool {
-        let warnings = self.network.diagnosis().warnings;
+        let warnings = self.network.warnings();
         warnings.iter().any(|warning| warning.contains(words))
     }
 

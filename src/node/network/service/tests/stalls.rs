@@ -34,9 +34,7 @@ fn valid_part_of_a_chain_that_ends_in_the_future_is_fetched_and_the_clock_is_nam
 
     b.chain.clock.fetch_add(MONTH.into(), Ordering::Relaxed);
     until("the rest is fetched", || b.tip() == a.tip());
-    until("the warning ends", || {
-        b.network.diagnosis().warnings.is_empty()
-    });
+    until("the warning ends", || b.network.warnings().is_empty());
 }
 
 #[test]
@@ -51,9 +49,7 @@ fn shorter_chain_is_followed_after_both_nodes_invalidate_a_block() {
     a.chain.handle().invalidate_block_blocking(invalid).unwrap();
     a.mine(16, 1);
     until("the shorter chain is followed", || b.tip() == a.tip());
-    until("the warning ends", || {
-        b.network.diagnosis().warnings.is_empty()
-    });
+    until("the warning ends", || b.network.warnings().is_empty());
 }
 
 #[test]
@@ -99,7 +95,7 @@ fn own_address_is_dropped_as_a_peer() {
     until("no peer is awaited", || {
         node.network.diagnosis().has_only_itself
     });
-    assert!(node.network.diagnosis().warnings.is_empty());
+    assert!(node.network.warnings().is_empty());
 }
 
 #[test]
@@ -135,7 +131,7 @@ fn isolation_is_a_warning_only_if_something_causes_it() {
     until("the lack of peers is explained", || {
         cause().contains("--peer")
     });
-    assert!(node.network.diagnosis().warnings.is_empty());
+    assert!(node.network.warnings().is_empty());
     node.allow(&[]);
     until("the list is named", || node.warns("allowed peers"));
     node.runtime.block_on(node.network.set_active(false));
@@ -197,7 +193,7 @@ fn bans_follow_the_mock_clock() {
         .block_on(b.network.add_peer(&a.address()))
         .unwrap();
     until("the ban keeps the peer out", || {
-        b.network.diagnosis().warnings.len() == 1 && b.warns("closes the connection")
+        b.network.warnings().len() == 1 && b.warns("closes the connection")
     });
     assert!(a.peers().is_empty());
 
@@ -258,6 +254,10 @@ fn download_of_a_long_fork_names_the_peer_and_the_blocks_at_stake() {
     until("the loser warns", || {
         b.warns("from 127.0.0.1:") && b.warns("is replacing 299 blocks")
     });
+    assert!(
+        b.warns("stranger's"),
+        "the chains share only the genesis block"
+    );
     assert!(b.network.sync_progress(b.chain.reader()).pauses_mining());
     a.network.set_links(Vec::new(), None).unwrap();
     until("the warning ends", || {
@@ -279,4 +279,18 @@ fn wait_at_the_start_ends_if_the_peer_is_absent_or_the_node_has_a_chain() {
             !node.network.sync_progress(node.chain.reader()).connecting
         });
     }
+}
+
+#[test]
+fn failure_to_listen_has_a_reason() {
+    let (chain, dir) = (TestChain::new(), TempDir::new().unwrap());
+    let (mempool, runtime) = (Running::over(&chain), Runtime::new().unwrap());
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut config = Config::new(dir.path(), vec![taken.local_addr().unwrap()]);
+    config.mdns = false;
+    let _entered = runtime.enter();
+    let (chain, mempool) = (chain.handle().clone(), mempool.handle().clone());
+    let started = start(config, chain, mempool, CancellationToken::new());
+    let error = started.err().unwrap().to_string();
+    assert!(error.ends_with("Address already in use"), "{error}");
 }

@@ -40,13 +40,13 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "getblockchaininfo",
         params: &[],
-        description: "Returns the state of the block chain. Quarry: `chainid` identifies the network, and `sync` says why and how far the node is behind.",
+        description: "Returns the state of the block chain. Quarry: `chainid` identifies the network, `sync` says why and how far the node is behind, and `conditions` lists what keeps it from working as usual.",
         result: "{\"chain\": \"str\", \"chainid\": \"hex\", \"blocks\": n, \"headers\": n, \
 \"bestblockhash\": \"hex\", \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"time\": \
 n, \"mediantime\": n, \"verificationprogress\": n, \"initialblockdownload\": true|false, \
 \"sync\": {\"state\": \"str\", \"height\": n, \"target\": n, \"connecting\": true|false, \"undelivered\": true|false}, \
-\"chainwork\": \"hex\", \"size_on_disk\": n, \"pruned\": false, \"warnings\": [\"str\", ...]} \
-(object)",
+\"chainwork\": \"hex\", \"size_on_disk\": n, \"pruned\": false, \"warnings\": [\"str\", ...], \
+\"conditions\": [{\"name\": \"str\", \"cause\": \"str\", \"remedy\": \"str\"}, ...]} (object)",
         run: getblockchaininfo,
     },
     Method {
@@ -167,7 +167,9 @@ fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
 
 fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> GetBlockchainInfo {
     let best = reader.best_header();
-    let sync = SyncProgress::with(call.context.network.as_ref(), reader);
+    let network = call.context.network.as_ref();
+    let sync = SyncProgress::with(network, reader);
+    let share_of_headers = f64::from(tip.height + 1) / f64::from(best.height + 1);
     GetBlockchainInfo {
         chain: reader.spec().name.clone(),
         chainid: reader.spec().chain_id(),
@@ -179,13 +181,14 @@ fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> GetBlockchain
         difficulty: difficulty(tip.header.bits),
         time: tip.header.time,
         mediantime: tip.median_time_past,
-        verificationprogress: sync.fraction(),
+        verificationprogress: sync.fraction().min(share_of_headers),
         initialblockdownload: sync.is_behind(),
         sync: Some(sync),
         chainwork: tip.chainwork,
         size_on_disk: size_on_disk(&call.context.database),
         pruned: false,
         warnings: warnings(call.context),
+        conditions: network.map_or_else(Vec::new, |it| it.conditions(reader)),
     }
 }
 

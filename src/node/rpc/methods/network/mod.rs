@@ -123,10 +123,10 @@ pub(crate) fn network<'a>(call: &Call<'a>) -> Result<&'a NetworkHandle, RpcError
     call.context.network.as_ref().ok_or_else(none)
 }
 
-/// The `warnings` of a result: why the node has no peers or does not follow them.
+/// The `warnings` of a result: the conditions that are not part of normal operation.
 pub(crate) fn warnings(context: &RpcContext) -> Vec<String> {
     let network = context.network.as_ref();
-    network.map_or_else(Vec::new, |network| network.diagnosis().warnings)
+    network.map_or_else(Vec::new, NetworkHandle::warnings)
 }
 
 fn setnetworkactive(call: &Call<'_>) -> RpcResult {

@@ -1,30 +1,35 @@
 //! Logs a warning when the system clock jumps.
 //!
 //! Block timestamps are validated against the system clock. With a wrong clock, the node rejects
-//! its peers' blocks or has its own rejected. This task only logs: validation recovers once the
+//! its peers' blocks or has its own rejected. This module only logs: validation recovers once the
 //! clock is corrected. Peer times never adjust the clock. Bitcoin Core used them for that
 //! until version 27, which let peers shift its clock (CVE-2024-52912).
 
-use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use quarry_core::primitives::unix_now;
-use quarry_core::util::log;
-use tokio::time::{MissedTickBehavior, interval};
-use tokio_util::sync::CancellationToken;
 
-/// Interval between clock checks.
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Largest clock adjustment between two checks, in seconds, that is not reported.
 const TOLERANCE: u64 = 10;
 
 /// The wall and monotonic times of the previous check.
-struct ClockWatch {
+pub(super) struct ClockWatch {
     wall: u64,
     monotonic: Instant,
 }
 
 impl ClockWatch {
+    pub(super) fn start() -> Self {
+        let (wall, monotonic) = (unix_now(), Instant::now());
+        Self { wall, monotonic }
+    }
+
+    pub(super) fn check(&mut self) {
+        if let Some(seconds) = self.jump(unix_now(), Instant::now()) {
+            tracing::warn!(target: "quarry::node::clock_watch", seconds, "the system clock jumped or the machine was suspended; block timestamps are validated against this clock");
+        }
+    }
+
     /// Returns the seconds by which `wall` (Unix time) has moved relative to the monotonic clock
     /// since the previous check, because it was set or the machine was suspended.
     fn jump(&mut self, wall: u64, monotonic: Instant) -> Option<i64> {
@@ -37,30 +42,10 @@ impl ClockWatch {
     }
 }
 
-/// Checks the clock periodically until `cancel` is cancelled.
-pub(super) async fn watch(cancel: CancellationToken) -> Result<(), Infallible> {
-    let mut watch = ClockWatch {
-        wall: unix_now(),
-        monotonic: Instant::now(),
-    };
-    let mut ticks = interval(CHECK_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            () = cancel.cancelled() => return Ok(()),
-            _ = ticks.tick() => {}
-        }
-        if let Some(seconds) = watch.jump(unix_now(), Instant::now()) {
-            log::warn!(
-                seconds,
-                "the system clock jumped or the machine was suspended; block timestamps are validated against this clock"
-            );
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     const DAY: u64 = 86_400;
