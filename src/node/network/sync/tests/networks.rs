@@ -16,11 +16,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use itertools::Itertools;
+
 use super::sim::{END, LAST_BLOCKS, Report, SECOND, World};
 
 /// Environment variable and default for the number of seeds, and for the first seed.
 const SEEDS: (&str, u64) = ("QUARRY_SIM_SEEDS", 16);
 const FIRST: (&str, u64) = ("QUARRY_SIM_FIRST", 1);
+/// The variable that names a file for the seeds' traces, which a refactoring must not change.
+const TRACES: &str = "QUARRY_SIM_TRACES";
 /// Interval of progress reports, in seeds, so that an interrupted run still shows results.
 const REPORT_EVERY: usize = 500;
 
@@ -73,7 +77,8 @@ fn networks_converge_for_every_seed() {
                     if seed >= first + count {
                         break;
                     }
-                    let result = catch_unwind(AssertUnwindSafe(|| Outcome::of(&run(seed, None))));
+                    let result =
+                        catch_unwind(AssertUnwindSafe(|| Outcome::of(seed, &run(seed, None))));
                     let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
                     match result {
                         Ok(outcome) => results.outcomes.push(outcome),
@@ -91,6 +96,11 @@ fn networks_converge_for_every_seed() {
     });
     let results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
     results.print_summary(started);
+    if let Ok(file) = std::env::var(TRACES) {
+        let traces = results.outcomes.iter().map(|it| it.trace).sorted();
+        let lines = traces.map(|(seed, trace)| format!("{seed} {trace:016x}\n"));
+        std::fs::write(file, lines.collect::<String>()).unwrap();
+    }
     let failed = results.failed;
     assert!(
         failed.is_empty(),
@@ -108,6 +118,8 @@ struct Results {
 
 /// Summary of one successful run.
 struct Outcome {
+    /// The seed, and the hash of all that sync did.
+    trace: (u64, u64),
     hosts: usize,
     /// Seconds from the end of regular mining until convergence.
     converged_after: Option<u64>,
@@ -115,9 +127,10 @@ struct Outcome {
 }
 
 impl Outcome {
-    fn of(world: &World) -> Self {
+    fn of(seed: u64, world: &World) -> Self {
         let after = |time: u64| time.saturating_sub(LAST_BLOCKS) / SECOND;
         Self {
+            trace: (seed, world.trace),
             hosts: world.hosts.len(),
             converged_after: world.converged_at.map(after),
             report: world.report.clone(),
@@ -185,7 +198,7 @@ fn same_seed_produces_the_same_trace() {
     }
 }
 
-/// Checks that the seeds actually exercise reorgs, headers presync and bans.
+/// Checks that the seeds actually exercise reorgs, headers presync, bans and slow responses.
 #[test]
 fn seeds_exercise_reorgs_presync_and_bans() {
     let mut all = Report::default();
@@ -193,5 +206,8 @@ fn seeds_exercise_reorgs_presync_and_bans() {
         all.add(&run(seed, None).report);
     }
     assert!(all.reorgs >= 20 && all.deepest_reorg >= 3, "{all:?}");
-    assert!(all.presyncs > 0 && all.bans > 0, "{all:?}");
+    assert!(
+        all.presyncs > 0 && all.bans > 0 && all.slow_responses > 0,
+        "{all:?}"
+    );
 }

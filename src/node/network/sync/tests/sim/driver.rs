@@ -50,6 +50,7 @@ impl World {
         | SyncEvent::RequestFailed { request, .. } = &event
         {
             self.in_flight.remove(request);
+            self.hosts[host].open_requests.remove(request);
         }
         let actions = self.hosts[host].sync.on_event(ms(time), event);
         self.execute_all(host, actions);
@@ -57,8 +58,12 @@ impl World {
 
     pub fn tick(&mut self, host: usize) {
         let time = self.hosts[host].uptime(self.now);
+        if !self.is_scripted {
+            self.report_traffic(host);
+        }
         let actions = self.hosts[host].sync.on_tick(ms(time));
         self.execute_all(host, actions);
+        self.record_beliefs(host);
         self.check_sizes(host);
         if host == 0 {
             self.check_convergence();
@@ -85,7 +90,55 @@ impl World {
         }
     }
 
+    /// Records what sync tells the rest of the node.
+    fn record_beliefs(&mut self, host: usize) {
+        let Host { sync, peers, .. } = &self.hosts[host];
+        let chains = sync.peer_chains(|_| true);
+        let ends =
+            [chains.download, chains.claim].map(|it| it.map(|it| (it.end.best_hash, it.height)));
+        let of_peer = |key: &PeerKey| {
+            (
+                sync.obstacle(*key).map(|it| it as u8),
+                sync.presync_height(*key),
+            )
+        };
+        let peers: Vec<_> = peers.keys().map(of_peer).collect();
+        self.record_value((ends, chains.has_other_chain, sync.is_idle(), peers));
+    }
+
+    fn record_action(&mut self, host: usize, action: &SyncAction) {
+        match action {
+            SyncAction::RequestHeaders {
+                peer,
+                request,
+                locator,
+            } => self.record_value((1, host, peer, request, locator)),
+            SyncAction::RequestBlocks {
+                peer,
+                request,
+                hashes,
+            } => self.record_value((2, host, peer, request, hashes)),
+            SyncAction::ValidateHeaders {
+                peer,
+                headers,
+                min_work,
+                presync,
+            } => {
+                let details = (headers.len(), min_work.to_be_bytes(), presync.is_some());
+                self.record_value((3, host, peer, details));
+            }
+            SyncAction::ValidateBlocks { blocks, more } => {
+                let headers: Vec<_> = blocks.iter().map(|it| it.header.prev_block).collect();
+                self.record_value((4, host, headers, more));
+            }
+            SyncAction::Misbehaved { peer, misbehavior } => {
+                self.record_value((5, host, peer, *misbehavior as u8))
+            }
+        }
+    }
+
     fn execute(&mut self, host: usize, action: SyncAction) {
+        self.record_action(host, &action);
         match action {
             SyncAction::RequestHeaders {
                 peer,
@@ -160,6 +213,7 @@ impl World {
             return;
         };
         if !self.is_scripted {
+            self.open_request(host, link, request);
             self.send(host, link, message);
         } else if self.request_from_script(peer, request, message) {
             return;

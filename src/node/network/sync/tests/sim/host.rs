@@ -9,8 +9,11 @@ use quarry_core::primitives::{BlockHash, Work};
 use super::super::headers::work;
 use super::chain::{BlockStore, Chain};
 use super::plan::Behaviour;
+use super::traffic::OpenRequest;
 use crate::network::Scores;
-use crate::network::sync::{CandidateTips, ChainSnapshot, PeerKey, PeerStatus, Sync, SyncEvent};
+use crate::network::sync::{
+    CandidateTips, ChainSnapshot, PeerKey, PeerStatus, RequestId, Sync, SyncEvent,
+};
 
 /// Unix time at the start of every simulation.
 const EPOCH: u64 = 1_700_000_000;
@@ -49,6 +52,9 @@ pub struct Host {
     pub max_blocks: usize,
     /// The response time of a scripted peer.
     pub delay: u64,
+    pub open_requests: BTreeMap<RequestId, OpenRequest>,
+    /// The bytes of the messages that have been delivered to the host.
+    pub received: u64,
 }
 
 impl Host {
@@ -84,6 +90,8 @@ impl Host {
             headers_sent: 0,
             max_blocks: usize::MAX,
             delay: 50,
+            open_requests: BTreeMap::new(),
+            received: 0,
         }
     }
 
@@ -109,6 +117,7 @@ impl Host {
         self.candidate_tips = CandidateTips::default();
         self.gossiped.clear();
         self.validating.clear();
+        self.open_requests.clear();
         self.snapshot_due = false;
         self.syncing = false;
         self.scores = Scores::default();

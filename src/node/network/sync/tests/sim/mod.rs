@@ -8,6 +8,7 @@ mod links;
 mod plan;
 mod responses;
 mod scripted;
+mod traffic;
 mod world;
 
 pub use plan::{Behaviour, END, LAST_BLOCKS, SECOND};

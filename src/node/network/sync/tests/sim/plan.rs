@@ -203,6 +203,8 @@ fn links(rng: &mut SimRng, behaviours: &[Behaviour]) -> Vec<([usize; 2], u64, u6
         .collect();
     let next = honest.iter().cycle().skip(1);
     let mut pairs: Vec<[usize; 2]> = honest.iter().zip(next).map(|(a, b)| [*a, *b]).collect();
+    let mut ring = pairs.clone();
+    ring.iter_mut().for_each(|pair| pair.sort_unstable());
     let chords = behaviours.len() as u64 * rng.between(1, 3);
     for _ in 0..chords {
         let count = behaviours.len() as u64;
@@ -222,6 +224,8 @@ fn links(rng: &mut SimRng, behaviours: &[Behaviour]) -> Vec<([usize; 2], u64, u6
                 _ => rng.between(1, 80),
             };
             let rate = match rng.below(4) {
+                // From 128 kbit/s. A ring of such links could not converge before the deadline.
+                1 if !ring.contains(&pair) => rng.between(16, 100),
                 0 => rng.between(100, 1_000),
                 _ => rng.between(1_000, 100_000),
             };

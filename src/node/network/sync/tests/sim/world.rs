@@ -1,6 +1,7 @@
 //! The simulation's virtual clock, event queue and links.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, Work};
@@ -86,6 +87,8 @@ pub struct Report {
     pub deepest_reorg: u32,
     pub presyncs: u64,
     pub bans: u64,
+    /// Ticks at which a response was still arriving.
+    pub slow_responses: u64,
     pub max_requests: usize,
     pub max_validating: usize,
     pub max_held_bytes: usize,
@@ -101,6 +104,7 @@ impl Report {
         self.deepest_reorg = self.deepest_reorg.max(other.deepest_reorg);
         self.presyncs += other.presyncs;
         self.bans += other.bans;
+        self.slow_responses += other.slow_responses;
         self.max_requests = self.max_requests.max(other.max_requests);
         self.max_validating = self.max_validating.max(other.max_validating);
         self.max_held_bytes = self.max_held_bytes.max(other.max_held_bytes);
@@ -217,6 +221,13 @@ impl World {
         }
     }
 
+    /// Mixes a value into the trace.
+    pub fn record_value(&mut self, value: impl Hash) {
+        let mut hasher = DefaultHasher::new();
+        (self.now, value).hash(&mut hasher);
+        self.record_trace(&[hasher.finish()]);
+    }
+
     pub fn dispatch(&mut self, sim_event: SimEvent) {
         match sim_event {
             SimEvent::Deliver {
@@ -272,7 +283,17 @@ impl World {
                 incarnation,
                 request,
             } => {
-                if self.hosts[host].incarnation == incarnation {
+                if self.hosts[host].incarnation != incarnation {
+                    return;
+                }
+                if self.is_arriving(host, request) {
+                    let again = SimEvent::RequestTimeout {
+                        host,
+                        incarnation,
+                        request,
+                    };
+                    self.after(5 * SECOND, again);
+                } else {
                     let failure = RequestFailure::Timeout;
                     self.sync_event(host, SyncEvent::RequestFailed { request, failure });
                 }
@@ -331,7 +352,7 @@ impl World {
     }
 
     /// Returns whether a partition or a crashed host blocks the link.
-    fn is_cut(&self, link: usize) -> bool {
+    pub fn is_cut(&self, link: usize) -> bool {
         let [a, b] = self.links[link].ends;
         let is_partitioned = self
             .sides
@@ -414,6 +435,7 @@ impl World {
             return;
         }
         self.report.messages += 1;
+        self.start_transit(to, &message, self.now + latency..sent + latency, bytes);
         self.at(
             sent + latency,
             SimEvent::Deliver {
@@ -434,6 +456,7 @@ impl World {
             return;
         };
         self.record_trace(&[self.now, 4, link as u64, to as u64]);
+        self.hosts[to].received += size_of(&self.block_store, &message);
         self.receive(to, session.keys[end], link, message);
     }
 
