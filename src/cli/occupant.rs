@@ -14,7 +14,8 @@ use super::error::{CliError, CliResult};
 pub(crate) fn require_stopped(network: &NetworkDir, stop: &str) -> CliResult {
     match network.occupant() {
         Some(Occupant::Node(pid)) => Err(CliError::Failure(format!(
-            "a node (process {pid}) is running in {}: stop it first with `{stop}`",
+            "a node of network '{}' (process {pid}) is running in {}: stop it first with `{stop}`",
+            network.path().file_name().unwrap_or_default().display(),
             network.path().display()
         ))),
         _ => Ok(()),

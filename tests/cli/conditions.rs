@@ -212,7 +212,7 @@ fn behind_deep_reorg_and_undelivered_chain() {
         let header = run(&other, &format!("rpc getblockheader {hash} false"));
         node.run(&format!("rpc submitheader {header}"));
     }
-    node.shows("undelivered_chain", "does not deliver it");
+    node.shows("undelivered_chain", "no peer delivers");
     let chain = node.datadir.json(&["rpc", "getblockchaininfo"]);
     assert!(chain["verificationprogress"].as_f64() < Some(1.0));
     node.run("rpc setnetworkactive true");

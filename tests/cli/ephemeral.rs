@@ -65,7 +65,7 @@ fn up_replaces_a_dead_node_with_the_kind_of_node_that_was_asked_for() {
     let mut summary = datadir.detach(&["--ephemeral"]);
     datadir
         .run(&[&["up"], &FREE_PORTS[..]].concat())
-        .fails(1, &["in use by a running node", "ephemeral"]);
+        .fails(1, &["is running in", "ephemeral"]);
     for (flags, height) in [(&["--ephemeral"][..], 0), (&[], 2)] {
         datadir.run(&["mine", "1"]).ok();
         end(&datadir, &summary, "KILL");

@@ -403,7 +403,9 @@ fn waiting_send_outlasts_the_restart_of_the_peer_that_has_the_blocks() {
         json(&datadir, "rpc getblockchaininfo")["sync"]["state"] == "downloading"
     });
     let mut waiting = start(&datadir, &pay("1"));
-    wait_until("send waits", || read(&datadir, "err").contains("waiting"));
+    wait_until("send waits", || {
+        read(&datadir, "err").contains("note: behind")
+    });
     stop(slow);
     let _restarted = source.up(&flags);
     assert_eq!(waiting.wait(), Some(0), "{}", read(&datadir, "err"));

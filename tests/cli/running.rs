@@ -172,7 +172,7 @@ fn health_status_and_peers() {
     drop(node);
     datadir
         .run(&["peers"])
-        .fails(1, &["cannot connect to", "restart it with", " up`"]);
+        .fails(1, &["cannot connect to", "start one with", " up`"]);
 }
 
 /// The image's health check runs without the container's arguments, such as `--chain`.

@@ -91,7 +91,9 @@ class LastPhase:
         # The amount exceeds every balance, so that the killed command cannot have paid.
         send = node.spawn("send", f"--to={NOBODY}", "--amount=20000000")
         assert send.stderr
-        was_downloading, waits = is_downloading(node), "waiting" in send.stderr.readline()
+        was_downloading = is_downloading(node)
+        # The command ends by itself when the download stalls.
+        waits = any(line.startswith("note: behind") for line in send.stderr)
         found = views(node) | {"send": waits}
         send.kill()
         if was_downloading and is_downloading(node):

@@ -16,7 +16,6 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for the last few blocks, which do not make the node behind.
 const LAST_BLOCKS_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const UNDELIVERED: &str = "a chain with more work exists, which no peer delivers";
 
 /// Says how far the chain is behind, if it is. What the wallet shows is then partial.
 pub(super) fn lag(chain: &GetBlockchainInfo) -> Option<String> {
@@ -41,8 +40,8 @@ pub(super) fn note_conditions(
 pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Option<String> {
     if let Some(lag) = lag(chain) {
         Some(format!("is partial, because {lag}"))
-    } else if chain.sync.is_some_and(|sync| sync.undelivered) {
-        Some(format!("may be outdated, because {UNDELIVERED}"))
+    } else if let Some(undelivered) = chain.sync.and_then(Condition::undelivered) {
+        Some(format!("may be outdated, because {}", undelivered.cause))
     } else if wallet.is_cut_off() {
         let missing = match wallet.has_node() {
             true => "no peer is connected",
@@ -73,20 +72,24 @@ pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult<Ve
             (delivered_at, target, was_syncing) = (Instant::now(), None, true);
         }
         let is_late = !wallet.has_node() || delivered_at.elapsed() >= STALL_TIMEOUT;
+        let undelivered = Condition::undelivered(sync).map(|it| it.cause);
         let reason = if let Some(lag) = lag(&chain) {
             format!("{lag}, and a later block may spend your coins")
         } else if sync.connecting {
             "the node is waiting for a peer's chain".to_owned()
-        } else if sync.undelivered && was_syncing && !(is_late && wallet.has_peer()) {
+        } else if let Some(cause) = undelivered
+            .clone()
+            .filter(|_| was_syncing && !(is_late && wallet.has_peer()))
+        {
             // The peer may only be restarting.
-            UNDELIVERED.to_owned()
+            cause
         } else if sync.height < sync.target.min(*target.get_or_insert(sync.target))
             && delivered_at.elapsed() < LAST_BLOCKS_TIMEOUT
         {
             String::new()
         } else {
             let risk = "if it arrives and lacks these coins, this transaction is lost";
-            let warning = sync.undelivered.then(|| format!("{UNDELIVERED}; {risk}"));
+            let warning = undelivered.map(|cause| format!("{cause}; {risk}"));
             return Ok(warning.into_iter().collect());
         };
         if is_late {

@@ -88,6 +88,14 @@ impl Condition {
         Some(Self::new("behind", cause, remedy).ordinary())
     }
 
+    /// The condition of a node that goes on without a better chain.
+    pub fn undelivered(sync: SyncProgress) -> Option<Self> {
+        let cause = "a chain with more work exists, which no peer delivers";
+        let remedy = "start the node that has it, or add other peers";
+        let is_undelivered = sync.undelivered;
+        is_undelivered.then(|| Self::new("undelivered_chain", cause, remedy).ordinary())
+    }
+
     /// The condition of a network with too little hash rate. The tip counts as at most `uptime`
     /// old, because it is old after every night without a node.
     pub(super) fn slow_blocks(chain: &ChainReader, now: u64, uptime: u64) -> Option<Self> {

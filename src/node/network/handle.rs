@@ -123,13 +123,11 @@ impl NetworkHandle {
 
     /// Returns the conditions of this node, whose chain is `chain`.
     pub(crate) fn conditions(&self, chain: &ChainReader) -> Vec<Condition> {
-        // This one must agree with the progress that stands beside it.
-        let behind = Condition::behind(self.sync_progress(chain));
-        let others = self.diagnosis().conditions.into_iter();
-        others
-            .filter(|it| it.name != "behind")
-            .chain(behind)
-            .collect()
+        // These two must agree with the progress that stands beside them.
+        let (sync, mut list) = (self.sync_progress(chain), self.diagnosis().conditions);
+        list.retain(|it| !it.is_ordinary || !["behind", "undelivered_chain"].contains(&&*it.name));
+        list.extend(Condition::behind(sync).or(Condition::undelivered(sync)));
+        list
     }
 
     /// Returns the conditions that are not part of normal operation.

@@ -145,16 +145,10 @@ impl Diagnoser {
             rejection(ctx),
             upnp.condition(ctx, addresses, now),
             self.low_disk_space.clone(),
-            progress
-                .undelivered
-                .then(|| describe(Obstacle::Undelivered).ordinary()),
+            Condition::undelivered(progress),
             Condition::behind(progress).or_else(slow),
         ];
-        for condition in others.into_iter().flatten() {
-            if !condition.is_in(&found.conditions) {
-                found.conditions.push(condition);
-            }
-        }
+        found.conditions.extend(others.into_iter().flatten());
         self.deep_reorg.take_if(|_| !progress.is_syncing());
         log_changes(ctx, &self.published.borrow().conditions, &found.conditions);
         self.published.send_replace(found);
@@ -235,8 +229,8 @@ fn describe(obstacle: Obstacle) -> Condition {
         ),
         Obstacle::Undelivered => (
             "undelivered_chain",
-            "a peer has reported a chain with more work but does not deliver it",
-            "check whether that peer has left or its link is too slow, or add other peers",
+            "a peer reports a chain with more work but does not deliver it",
+            "check whether its link is too slow, or add other peers",
         ),
     };
     Condition::new(name, cause, remedy)
