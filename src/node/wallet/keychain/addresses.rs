@@ -12,7 +12,7 @@ use quarry_core::primitives::{PubkeyHash, unix_now};
 
 use super::account::{Account, AddressRecord, gap_limit};
 use super::hd::{self, Branch, GAP_LIMIT, INDEX_END, LOOKAHEAD};
-use super::lock::Unlocked;
+use super::secrets::Unlocked;
 use crate::wallet::descriptor::{DerivedKey, Descriptor, KeyOrigin};
 use crate::wallet::error::WalletError;
 use crate::wallet::persist::address_index::AddressLocation;
@@ -132,7 +132,9 @@ impl Wallet {
         self.modify(|file, unlocked| {
             for (import, index) in imports {
                 if let Some(record) = file.imports.get_mut(import) {
-                    record.mark_used(index.saturating_add(1), unlocked.as_deref());
+                    record.mark_used(index.saturating_add(1), |it| {
+                        unlocked.as_deref()?.decrypt_import(it)
+                    });
                 }
             }
             if in_lookahead {

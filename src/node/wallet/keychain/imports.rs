@@ -184,7 +184,7 @@ impl Wallet {
                 return Err(used_up(index));
             }
             let record = &mut file.imports[import];
-            record.mark_used(index + 1, unlocked.as_deref());
+            record.mark_used(index + 1, |it| unlocked.as_deref()?.decrypt_import(it));
             if index >= record.end {
                 // The cached keys of a hardened range are used up.
                 return Err(WalletError::Locked);
@@ -261,7 +261,7 @@ impl Wallet {
         self.modify(|file, unlocked| {
             for (import, next) in found {
                 if let Some(record) = file.imports.get_mut(import) {
-                    record.mark_used(next, unlocked.as_deref());
+                    record.mark_used(next, |it| unlocked.as_deref()?.decrypt_import(it));
                 }
             }
             Ok(())

@@ -8,6 +8,7 @@ pub(super) mod addresses;
 pub(super) mod encryption;
 pub(super) mod hd;
 pub(super) mod imports;
-pub(super) mod lock;
+mod lock;
 pub(super) mod mnemonic;
+pub(super) mod secrets;
 pub(super) mod test_accounts;

@@ -42,7 +42,6 @@ use crate::wallet::error::WalletError;
 use crate::wallet::keychain::account::Account;
 use crate::wallet::keychain::encryption::EncryptedSecret;
 use crate::wallet::keychain::hd::{AccountKey, Branch, GAP_LIMIT, INDEX_END};
-use crate::wallet::keychain::lock::Unlocked;
 
 /// The value of `format` in every version.
 const FORMAT: &str = "quarry-wallet";
@@ -453,14 +452,18 @@ impl ImportRecord {
     }
 
     /// Marks the indexes below `next` as revealed, and extends the range [`GAP_LIMIT`] beyond them.
-    /// A hardened range is extended only if the wallet is unlocked.
-    pub(crate) fn mark_used(&mut self, next: u32, unlocked: Option<&Unlocked>) {
+    /// A hardened range is extended only if `decrypt` returns the private descriptor.
+    pub(crate) fn mark_used(
+        &mut self,
+        next: u32,
+        decrypt: impl FnOnce(&Self) -> Option<Descriptor>,
+    ) {
         let next = self.next.max(next);
         let end = self.end.max(next.saturating_add(GAP_LIMIT).min(INDEX_END));
         if self.cache.is_empty() {
             self.end = end;
         } else if end > self.end
-            && let Some(private) = unlocked.and_then(|unlocked| unlocked.decrypt_import(self))
+            && let Some(private) = decrypt(self)
         {
             self.cache = self.cache.covering(&private, self.first, end);
             self.end = self.cache.indexes().end;

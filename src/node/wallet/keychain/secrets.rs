@@ -1,0 +1,168 @@
+//! The secrets of an unlocked wallet, and how they are stored in and loaded from the wallet file.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use quarry_core::keys::SecretKey;
+use quarry_core::primitives::{PubkeyHash, sha256};
+use quarry_core::util::input;
+use zeroize::Zeroizing;
+
+use super::account::AddressRecord;
+use super::encryption::{self, EncryptedSecret, KdfParams};
+use super::hd::{self, AccountKey};
+use super::mnemonic::Entropy;
+use crate::wallet::descriptor::Descriptor;
+use crate::wallet::error::WalletError;
+use crate::wallet::persist::format::{ImportRecord, SecretText, WalletFile};
+
+/// Stores the entropy in `file`: encrypted if there is a passphrase, otherwise as a plaintext
+/// phrase.
+pub(crate) fn put_secret(
+    file: &mut WalletFile,
+    entropy: &Entropy,
+    passphrase: Option<&str>,
+    kdf: KdfParams,
+) -> Result<(), WalletError> {
+    match passphrase.map(input::secret) {
+        None => {
+            file.phrase = Some(SecretText(entropy.phrase()));
+            file.encryption = None;
+        }
+        Some(passphrase) => {
+            let encrypted =
+                EncryptedSecret::encrypt(entropy.as_bytes(), passphrase, kdf, &file.header())?;
+            file.phrase = None;
+            file.encryption = Some(encrypted);
+        }
+    }
+    Ok(())
+}
+
+/// Loads the secret of an unencrypted wallet file; returns `None` for other files.
+///
+/// Individual addresses are not verified until they sign, since an attacker who can write the file
+/// could replace the secret as well. Until then only the checksum protects them.
+pub(crate) fn checked_plain_secret(
+    file: &WalletFile,
+    path: &Path,
+) -> Result<Option<Unlocked>, WalletError> {
+    let Some(phrase) = &file.phrase else {
+        return Ok(None);
+    };
+    let entropy = Entropy::from_phrase(&phrase.0).map_err(|error| WalletError::Corrupt {
+        path: path.to_owned(),
+        what: format!("invalid recovery phrase: {error}"),
+    })?;
+    let mut unlocked = Unlocked::new(entropy);
+    unlocked.check(file, path, |_| false)?;
+    Ok(Some(unlocked))
+}
+
+/// Domain separator for the key that encrypts imported descriptors. It is part of the file format.
+const IMPORT_KEY_DOMAIN: &[u8] = b"quarry wallet, imported keys";
+
+/// The secrets of an unlocked wallet. Each field is zeroized on drop.
+pub(crate) struct Unlocked {
+    pub(crate) entropy: Entropy,
+    seed: Zeroizing<[u8; 64]>,
+    accounts: BTreeMap<u32, AccountKey>,
+}
+
+impl Unlocked {
+    /// Derives the BIP39 seed, which takes a few milliseconds.
+    pub(crate) fn new(entropy: Entropy) -> Self {
+        let seed = entropy.seed();
+        Self {
+            entropy,
+            seed,
+            accounts: BTreeMap::new(),
+        }
+    }
+
+    /// Returns a coin type's account key, deriving and caching it on first use.
+    pub(crate) fn account(&mut self, coin_type: u32) -> Result<&AccountKey, WalletError> {
+        if !self.accounts.contains_key(&coin_type) {
+            let key = AccountKey::derive(&self.seed, coin_type)?;
+            self.accounts.insert(coin_type, key);
+        }
+        self.accounts
+            .get(&coin_type)
+            .ok_or(WalletError::Derivation { coin_type })
+    }
+
+    /// Derives the file's account keys, and verifies the wallet ID, the xpubs and the addresses
+    /// selected by `is_new` against the seed.
+    pub(crate) fn check(
+        &mut self,
+        file: &WalletFile,
+        path: &Path,
+        is_new: impl Fn(&PubkeyHash) -> bool,
+    ) -> Result<(), WalletError> {
+        if self.id()? != file.id {
+            let what = "the wallet ID does not match the seed".to_owned();
+            return Err(WalletError::Corrupt {
+                path: path.to_owned(),
+                what,
+            });
+        }
+        for account in &file.accounts {
+            self.account(account.coin_type)?;
+        }
+        file.check_accounts(path, is_new, |coin_type| self.accounts.get(&coin_type))
+    }
+
+    /// Returns the wallet ID of this seed.
+    pub(crate) fn id(&self) -> Result<PubkeyHash, WalletError> {
+        hd::wallet_id(&self.seed)
+    }
+
+    /// Derives an address's private key. [`check`](Self::check) or [`account`](Self::account) must
+    /// have cached its account key.
+    pub(crate) fn secret_key(
+        &self,
+        coin_type: u32,
+        record: &AddressRecord,
+    ) -> Result<SecretKey, WalletError> {
+        let account = self.accounts.get(&coin_type);
+        account
+            .ok_or(WalletError::Derivation { coin_type })?
+            .secret_key(record.branch(), record.index)
+    }
+
+    /// Returns a coin type's account key, if [`check`](Self::check) or [`account`](Self::account)
+    /// has cached it.
+    pub(crate) fn known_account(&self, coin_type: u32) -> Option<&AccountKey> {
+        self.accounts.get(&coin_type)
+    }
+
+    /// Encrypts a private descriptor for the wallet file, with the public descriptor as associated
+    /// data.
+    pub(crate) fn encrypt_import(
+        &self,
+        descriptor: &Descriptor,
+    ) -> Result<Option<String>, WalletError> {
+        let secret = descriptor.secret_to_file();
+        secret
+            .map(|secret| {
+                encryption::encrypt_with_key(&self.import_key(), &secret, &descriptor.to_file())
+            })
+            .transpose()
+    }
+
+    /// Decrypts an imported private descriptor. Returns `None` unless this wallet encrypted it.
+    pub(crate) fn decrypt_import(&self, record: &ImportRecord) -> Option<Descriptor> {
+        let encrypted = record.secret.as_ref()?;
+        let text = encryption::decrypt_with_key(&self.import_key(), encrypted, &record.descriptor)?;
+        Descriptor::from_file(&text)
+    }
+
+    /// Derives the encryption key for imported descriptors from the seed, so that changing the
+    /// passphrase does not require re-encrypting them.
+    fn import_key(&self) -> Zeroizing<[u8; 32]> {
+        let mut bytes = Zeroizing::new([0; IMPORT_KEY_DOMAIN.len() + 64]);
+        bytes[..IMPORT_KEY_DOMAIN.len()].copy_from_slice(IMPORT_KEY_DOMAIN);
+        bytes[IMPORT_KEY_DOMAIN.len()..].copy_from_slice(self.seed.as_slice());
+        Zeroizing::new(sha256(bytes.as_slice()))
+    }
+}
