@@ -7,7 +7,7 @@ use quarry_core::primitives::{BlockHash, Decode, PubkeyHash, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
 use super::confirmed::Counters;
-use super::unconfirmed::SeenOrder;
+use super::entry::SeenOrder;
 use super::{Total, TxStore};
 use crate::storage::{AnyTable, DerivedBatch, Order, StorageError, Table, TableDb};
 

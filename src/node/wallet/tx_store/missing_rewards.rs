@@ -8,8 +8,8 @@ use quarry_core::primitives::{Decode, Encode, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
 use super::Total;
+use super::entry::{Entry, SeenOrder};
 use super::transaction::{TxStatus, WalletTx, credits};
-use super::unconfirmed::{Entry, SeenOrder};
 use crate::storage::{AnyTable, Order, Table};
 
 /// How many rewards are read ahead, and from how many seconds. The latter bounds the search among

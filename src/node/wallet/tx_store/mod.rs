@@ -15,6 +15,7 @@
 mod checkpoint;
 mod compat;
 mod confirmed;
+mod entry;
 mod funds;
 mod missing_rewards;
 mod queries;
@@ -31,6 +32,8 @@ use std::sync::Arc;
 
 pub(crate) use checkpoint::HistoryMark;
 use confirmed::Confirmed;
+use entry::Entry;
+pub(crate) use entry::MissingAncestor;
 use itertools::Itertools;
 use quarry_core::primitives::{Block, BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
 pub use queries::{ListedCoin, WalletBalances};
@@ -38,8 +41,7 @@ pub(crate) use records::{BlockConflict, TxRecord};
 pub(crate) use totals::{Detail, Received, Total};
 pub use transaction::{Payee, TxStatus, WalletTx};
 use transaction::{UNCONFIRMED, credits, inputs};
-pub(crate) use unconfirmed::MissingAncestor;
-use unconfirmed::{Entry, Unconfirmed};
+use unconfirmed::Unconfirmed;
 
 /// A view of the wallet's transactions, UTXOs and balances at one chain tip.
 #[derive(Debug, Clone)]

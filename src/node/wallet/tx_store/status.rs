@@ -5,8 +5,8 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 use quarry_core::primitives::{OutPoint, Transaction, Txid};
 
 use super::TxStore;
+use super::entry::{Entry, MissingAncestor};
 use super::transaction::{TxStatus, WalletTx, inputs};
-use super::unconfirmed::{Entry, MissingAncestor};
 
 const MEMPOOL_CONFLICT: TxStatus = TxStatus::Conflicted { with: None };
 

@@ -3,78 +3,17 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use itertools::{Either, Itertools};
 use quarry_core::primitives::{Encode, OutPoint, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
+use super::entry::{Entry, SeenOrder};
 use super::missing_rewards::MissingRewards;
 use super::records::BlockConflict;
 use super::transaction::{TxStatus, WalletTx, inputs};
 use crate::storage::{AnyTable, Order, Table};
-
-/// An unconfirmed transaction and the facts about it.
-#[derive(Debug, Clone)]
-pub(super) struct Entry {
-    pub(super) tx: Arc<Transaction>,
-    /// Holds the derived status and debits.
-    pub(super) view: WalletTx,
-    /// Orders transactions that were first seen in the same second.
-    pub(super) sequence: u64,
-    /// Cleared when the transaction enters the mempool or a block.
-    pub(super) abandoned: bool,
-    /// The active chain's double spends of its non-wallet inputs.
-    pub(super) conflicts: Vec<BlockConflict>,
-    /// Derived, like the status.
-    pub(super) missing: Option<MissingAncestor>,
-    /// Whether this store has disconnected its block.
-    pub(super) was_confirmed: bool,
-}
-
-/// A reward or a receipt that a transaction descends from, and that is neither confirmed nor in the
-/// mempool. A reorg may have removed it, or the node may not have downloaded its block yet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct MissingAncestor {
-    pub(crate) is_reward: bool,
-    /// Unix time when the wallet first saw it.
-    pub(crate) seen: u64,
-    pub(crate) txid: Txid,
-}
-
-impl MissingAncestor {
-    pub(super) const fn reward(seen: u64, txid: Txid) -> Self {
-        Self {
-            is_reward: true,
-            seen,
-            txid,
-        }
-    }
-}
-
-/// Sorts transactions in the order first seen.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct SeenOrder {
-    pub(super) seen: u64,
-    pub(super) sequence: u64,
-}
-
-impl SeenOrder {
-    pub(super) const ALL_KEYS: RangeInclusive<[u8; 16]> = [0; 16]..=[0xff; 16];
-
-    pub(super) fn key(self) -> [u8; 16] {
-        ((u128::from(self.seen) << 64) | u128::from(self.sequence)).to_be_bytes()
-    }
-
-    pub(super) const fn from_key(key: [u8; 16]) -> Self {
-        let key = u128::from_be_bytes(key);
-        Self {
-            seen: (key >> 64) as u64,
-            sequence: key as u64,
-        }
-    }
-}
 
 /// The facts of an [`Entry`], from which a store resumes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -82,31 +21,6 @@ pub(super) struct EntryRow {
     pub(super) tx: Vec<u8>,
     pub(super) abandoned: bool,
     pub(super) conflicts: Vec<BlockConflict>,
-}
-
-impl Entry {
-    pub(super) const fn new(tx: Arc<Transaction>, view: WalletTx, sequence: u64) -> Self {
-        Self {
-            tx,
-            view,
-            sequence,
-            abandoned: false,
-            conflicts: Vec::new(),
-            missing: None,
-            was_confirmed: false,
-        }
-    }
-
-    pub(super) const fn order(&self) -> SeenOrder {
-        SeenOrder {
-            seen: self.view.seen,
-            sequence: self.sequence,
-        }
-    }
-
-    pub(super) fn reserved_inputs(&self) -> impl Iterator<Item = OutPoint> {
-        inputs(&self.tx).filter(|_| self.view.place.reserves_inputs())
-    }
 }
 
 #[derive(Debug, Clone, Default)]
