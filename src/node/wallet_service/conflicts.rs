@@ -3,9 +3,9 @@
 
 use quarry_core::primitives::Txid;
 
+use super::active_chain::is_in_chain_of;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use super::rescan::{check_shutdown, is_in_chain_of};
 use crate::wallet::{BlockConflict, TxStore};
 
 /// Adds to the store the conflicts of `txids` that it has not seen.
@@ -17,7 +17,7 @@ pub(super) fn find_conflicts(
     let view = context.reader().view();
     for txid in txids {
         for point in tx_store.unchecked_inputs(txid) {
-            check_shutdown(context)?;
+            context.check_shutdown()?;
             let Some(found) = db_read(view.spender(&point))? else {
                 continue;
             };

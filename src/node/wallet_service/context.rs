@@ -54,6 +54,13 @@ impl WalletContext {
         (self.clock)()
     }
 
+    pub(super) fn check_shutdown(&self) -> Result<(), Error> {
+        if self.stop.is_cancelled() {
+            return Err(Error::ShuttingDown);
+        }
+        Ok(())
+    }
+
     /// Whether the difficulty retargets. Such a network has independent miners, and its height can fall.
     pub(super) fn retargets(&self) -> bool {
         self.spec().retarget != Retarget::Fixed

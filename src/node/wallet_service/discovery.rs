@@ -6,9 +6,9 @@ use std::collections::{BTreeSet, HashSet};
 
 use quarry_core::primitives::PubkeyHash;
 
+use super::active_chain::is_used_up_to;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use super::rescan::is_used_up_to;
 use crate::chain::ChainReader;
 use crate::wallet::{AddressRanges, LOOKAHEAD, Wallet};
 

@@ -3,11 +3,11 @@
 use quarry_core::primitives::{Block, BlockHash, ChainId, PubkeyHash, Txid};
 use quarry_core::util::progress::ProgressLog;
 
+use super::active_chain::is_in_chain_of;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::index::Index;
 use super::rebroadcast::record_outgoing;
-use super::rescan::{check_shutdown, is_in_chain_of};
 use crate::wallet::{Outgoing, TxRecord, TxStatus, TxStore, Wallet, WalletTx};
 
 /// The rewards that a rescan saves as it reads their blocks, so that [`save`] need not read them again.
@@ -81,7 +81,7 @@ pub fn restore(
     let (chain, (tip, _)) = (context.spec().chain_id(), tx_store.tip());
     let (mut progress, size) = (ProgressLog::start(), wallet.history_file().size());
     for line in wallet.history(chain, index.restored.unwrap_or(size))? {
-        check_shutdown(context)?;
+        context.check_shutdown()?;
         let (offset, mut record) = line?;
         index.restored = Some(offset);
         index.checkpoint_if_due(wallet, tx_store)?;
@@ -114,7 +114,7 @@ pub(super) fn save(
             return index.checkpoint_if_due(wallet, tx_store);
         }
         if done > 0 {
-            check_shutdown(context)?;
+            context.check_shutdown()?;
             progress.log("writing the wallet's history", done, total);
         }
         save_batch(context, wallet, tx_store, &batch)?;

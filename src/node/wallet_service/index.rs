@@ -11,9 +11,9 @@ use quarry_core::os::files::create_private_dir_all;
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::log;
 
+use super::active_chain::{is_active, is_used_up_to};
 use super::context::WalletContext;
-use super::error::Error;
-use super::rescan;
+use super::error::{Error, db_read};
 use crate::chain::ChainReader;
 use crate::storage::{self, StorageError, TableDb, mentions_disk_failure, network_path};
 use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
@@ -126,14 +126,14 @@ impl Index {
         // An address that was added after the checkpoint may have older transactions.
         let mut may_be_used = view.history_filter();
         for hash in watched.difference(&store.used_addresses()) {
-            if may_be_used(hash) && rescan::is_used_up_to(view, hash, store.tip().1)? {
+            if may_be_used(hash) && is_used_up_to(view, hash, store.tip().1)? {
                 return Ok(None);
             }
         }
         Ok(Some(store))
     }
 
-    /// [Rewinds](rescan::rewind) the store, with checkpoints that bound its memory.
+    /// [Rewinds](rewind) the store, with checkpoints that bound its memory.
     pub(super) fn rewind(
         &mut self,
         context: &WalletContext,
@@ -143,9 +143,9 @@ impl Index {
     ) -> Result<bool, Error> {
         let before = store.tip();
         let mut checkpoint = |store: &mut TxStore| self.checkpoint_if_due(wallet, store);
-        let is_active = rescan::rewind(context, view, store, &mut checkpoint)?;
+        let is_rewound = rewind(context, view, store, &mut checkpoint)?;
         self.is_stale |= self.is_open() && store.tip() != before;
-        Ok(is_active)
+        Ok(is_rewound)
     }
 
     /// Notes that the store includes the whole history.
@@ -209,4 +209,24 @@ impl Index {
             self.dir.display()
         ))
     }
+}
+
+/// Disconnects blocks from the store until its tip is on the view's chain. Returns `false` if the
+/// chain database lacks one of them.
+fn rewind(
+    context: &WalletContext,
+    view: &ChainReader,
+    tx_store: &mut TxStore,
+    after_block: &mut dyn FnMut(&mut TxStore) -> Result<(), Error>,
+) -> Result<bool, Error> {
+    while !is_active(view, tx_store.tip()) {
+        context.check_shutdown()?;
+        let (hash, height) = tx_store.tip();
+        let Some(block) = db_read(view.block_at(&hash, height))? else {
+            return Ok(false);
+        };
+        tx_store.disconnect(&hash, height, &block);
+        after_block(tx_store)?;
+    }
+    Ok(true)
 }

@@ -3,9 +3,10 @@
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, PubkeyHash};
 
+use super::active_chain::SETTLED_DEPTH;
 use super::candidates::{Candidates, origin};
 use super::context::WalletContext;
-use super::fate::{SETTLED_DEPTH, SHALLOW_DEPTH};
+use super::fate::SHALLOW_DEPTH;
 use super::loaded::OpenWallet;
 use super::spend::{is_spendable, wallet_coin};
 use crate::wallet::spend::coin_selection::INPUT_BYTES;

@@ -19,8 +19,10 @@
 //! | `fate` | whether a payment has arrived, still can, or is lost, and the events that report it |
 //! | `idempotency` | the keys with which a payment is safe to retry |
 //! | `startup` | the list of wallets to load at startup |
+//! | `active_chain` | where a block or an address stands in the chain |
 //! | `context`, `error` | the node services that wallets use; errors |
 
+mod active_chain;
 mod address_cache;
 pub(crate) mod addresses;
 mod candidates;

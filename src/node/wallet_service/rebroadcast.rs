@@ -6,9 +6,10 @@ use quarry_core::consensus::{RuleError, is_final};
 use quarry_core::primitives::{Transaction, Txid};
 use quarry_core::util::log;
 
+use super::active_chain::SETTLED_DEPTH;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use super::fate::{SETTLED_DEPTH, cancelled_by};
+use super::fate::cancelled_by;
 use super::history;
 use super::loaded::OpenWallet;
 use crate::events::{ChainEvent, Event, MempoolEvent, RemovalReason};

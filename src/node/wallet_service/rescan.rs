@@ -3,18 +3,16 @@
 
 use std::ops::RangeInclusive;
 
-use quarry_core::primitives::{BlockHash, PubkeyHash};
+use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::progress::ProgressLog;
 
+use super::active_chain::last_active;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::history::NewRewards;
 use super::index::Index;
 use crate::chain::ChainReader;
-use crate::wallet::{BlockConflict, TxStore, Wallet};
-
-/// A block hash and height.
-type BlockId = (BlockHash, u32);
+use crate::wallet::{TxStore, Wallet};
 
 /// The blocks that involve a wallet's addresses.
 pub(super) struct RelevantBlocks {
@@ -34,7 +32,7 @@ pub(super) fn find_relevant(
     let (mut heights, mut used) = (Vec::new(), Vec::new());
     let mut may_be_used = view.history_filter();
     for hash in addresses.take_while(|_| !range.is_empty()) {
-        check_shutdown(context)?;
+        context.check_shutdown()?;
         if !may_be_used(&hash) {
             continue;
         }
@@ -52,23 +50,6 @@ pub(super) fn find_relevant(
     Ok(RelevantBlocks { heights, used })
 }
 
-/// Whether an address appears in the chain at or below `height`.
-pub(super) fn is_used_up_to(
-    view: &ChainReader,
-    hash: &PubkeyHash,
-    height: u32,
-) -> Result<bool, Error> {
-    let first = view.each_history_since(hash, 0).next();
-    Ok(db_read(first.transpose())?.is_some_and(|(first, ..)| first <= height))
-}
-
-pub(crate) fn check_shutdown(context: &WalletContext) -> Result<(), Error> {
-    if context.stop.is_cancelled() {
-        return Err(Error::ShuttingDown);
-    }
-    Ok(())
-}
-
 /// Connects the found blocks to the store, which then has the view's tip.
 pub(super) fn connect_relevant(
     context: &WalletContext,
@@ -80,7 +61,7 @@ pub(super) fn connect_relevant(
     let (mut progress, total) = (ProgressLog::start(), relevant.heights.len() as u64);
     let mut rewards = NewRewards::start(context, wallet, index)?;
     for (done, found) in (0..).zip(view.blocks_at(&relevant.heights)) {
-        check_shutdown(context)?;
+        context.check_shutdown()?;
         let (hash, height, block) = db_read(found)?;
         tx_store.connect(hash, height, &block, owns);
         rewards.add(tx_store, block);
@@ -99,26 +80,6 @@ pub(super) fn connect_relevant(
     Ok(())
 }
 
-/// Disconnects blocks from the store until its tip is on the view's chain. Returns `false` if the
-/// chain database lacks one of them.
-pub(super) fn rewind(
-    context: &WalletContext,
-    view: &ChainReader,
-    tx_store: &mut TxStore,
-    after_block: &mut dyn FnMut(&mut TxStore) -> Result<(), Error>,
-) -> Result<bool, Error> {
-    while !is_active(view, tx_store.tip()) {
-        check_shutdown(context)?;
-        let (hash, height) = tx_store.tip();
-        let Some(block) = db_read(view.block_at(&hash, height))? else {
-            return Ok(false);
-        };
-        tx_store.disconnect(&hash, height, &block);
-        after_block(tx_store)?;
-    }
-    Ok(true)
-}
-
 /// Reads the wallet's blocks within `heights`, and returns whether the store has all their wallet
 /// transactions.
 pub(super) fn is_complete(
@@ -134,7 +95,7 @@ pub(super) fn is_complete(
     let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
     let is_confirmed = |txid| tx_store.status(&txid).is_some_and(|it| it.is_confirmed());
     for found in view.blocks_at(&relevant.heights) {
-        check_shutdown(context)?;
+        context.check_shutdown()?;
         let (.., block) = db_read(found)?;
         let mut transactions = block.transactions.iter();
         if transactions.any(|tx| tx_store.touches(tx, &owns) && !is_confirmed(tx.txid())) {
@@ -144,30 +105,9 @@ pub(super) fn is_complete(
     Ok(true)
 }
 
-/// Whether the block of a conflict is `tip` or one of its ancestors.
-pub(super) fn is_in_chain_of(
-    context: &WalletContext,
-    tip: BlockHash,
-    conflict: &BlockConflict,
-) -> bool {
-    context.reader().ancestor(&tip, conflict.height) == Some(conflict.block)
-}
-
-fn is_active(reader: &ChainReader, (hash, height): BlockId) -> bool {
-    reader.hash_at(height) == Some(hash)
-}
-
-/// The block itself if it is on the active chain, or else its nearest active ancestor.
-pub(super) fn last_active(reader: &ChainReader, mut at: BlockId) -> Option<BlockId> {
-    while !is_active(reader, at) {
-        let header = reader.header_info(&at.0)?.header;
-        at = (header.prev_block, at.1.checked_sub(1)?);
-    }
-    Some(at)
-}
-
 #[cfg(test)]
 mod tests {
+    use quarry_core::primitives::BlockHash;
     use serde_json::json;
 
     use super::*;

@@ -9,10 +9,11 @@ use quarry_core::keys::sign_input_randomized;
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
 use quarry_core::util::log;
 
+use super::active_chain::SETTLED_DEPTH;
 use super::candidates::{Candidates, origin};
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use super::fate::{self, SETTLED_DEPTH};
+use super::fate;
 use super::idempotency::KeyedRequest;
 use super::loaded::OpenWallet;
 use super::rebroadcast::{is_premature, record_outgoing};

@@ -18,11 +18,11 @@ use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use super::active_chain::SETTLED_DEPTH;
 use super::conflicts::find_conflicts;
 use super::context::WalletContext;
 use super::discovery::Discovery;
 use super::error::Error;
-use super::fate::SETTLED_DEPTH;
 use super::index::Index;
 use super::rebroadcast::{Rebroadcaster, is_settled};
 use super::{WalletService, history, rescan};

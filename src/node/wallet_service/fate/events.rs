@@ -12,7 +12,7 @@ use quarry_core::util::log;
 
 use super::{Direction, Effect, Fate, PaymentState};
 use crate::wallet::{MissingAncestor, TxStatus, WalletTx};
-use crate::wallet_service::rescan::last_active;
+use crate::wallet_service::active_chain::last_active;
 use crate::wallet_service::{OpenWallet, WalletContext};
 
 /// A payment that is first seen deeper in the chain causes no event. Otherwise a download would

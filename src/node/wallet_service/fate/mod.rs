@@ -27,8 +27,6 @@ use crate::wallet::{MissingAncestor, TxStatus, WalletTx};
 
 /// Confirmations below which a block is often replaced on a network with short blocks.
 pub(crate) const SHALLOW_DEPTH: u32 = 6;
-/// Confirmations from which a block is not expected to be replaced.
-pub(super) const SETTLED_DEPTH: u32 = 100;
 
 /// The states that `docs/wallet.md` describes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]

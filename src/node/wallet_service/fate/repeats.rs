@@ -5,8 +5,9 @@ use std::collections::HashSet;
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, PubkeyHash, Transaction, Txid};
 
-use super::{Fate, SETTLED_DEPTH};
+use super::Fate;
 use crate::wallet::{Payee, WalletTx};
+use crate::wallet_service::active_chain::SETTLED_DEPTH;
 use crate::wallet_service::{Error, OpenWallet, WalletContext, history};
 
 fn outputs(tx: &Transaction) -> impl Iterator<Item = (PubkeyHash, Amount)> {
