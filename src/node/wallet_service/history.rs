@@ -7,7 +7,7 @@ use super::active_chain::is_in_chain_of;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::index::Index;
-use super::rebroadcast::record_outgoing;
+use super::journal::record_outgoing;
 use crate::wallet::{Outgoing, TxRecord, TxStatus, TxStore, Wallet, WalletTx};
 
 /// The rewards that a rescan saves as it reads their blocks, so that [`save`] need not read them again.

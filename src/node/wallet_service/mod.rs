@@ -14,7 +14,7 @@
 //! | `candidates`, `merge` | the coins that are offered to coin selection, or merged |
 //! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
 //! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
-//! | `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
+//! | `journal`, `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
 //! | `addresses`, `address_cache` | labels and groupings; cached descriptors |
 //! | `fate` | whether a payment has arrived, still can, or is lost, and the events that report it |
 //! | `idempotency` | the keys with which a payment is safe to retry |
@@ -35,6 +35,7 @@ pub(crate) mod fee_bump;
 mod history;
 pub(crate) mod idempotency;
 mod index;
+mod journal;
 mod loaded;
 mod merge;
 pub(crate) mod psbt;

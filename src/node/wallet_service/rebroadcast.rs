@@ -1,4 +1,4 @@
-//! Records outgoing transactions in the wallet's journal, and rebroadcasts or abandons them.
+//! Rebroadcasts or abandons outgoing transactions.
 
 use std::collections::HashSet;
 
@@ -6,7 +6,6 @@ use quarry_core::consensus::{RuleError, is_final};
 use quarry_core::primitives::{Transaction, Txid};
 use quarry_core::util::log;
 
-use super::active_chain::SETTLED_DEPTH;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::fate::cancelled_by;
@@ -14,32 +13,7 @@ use super::history;
 use super::loaded::OpenWallet;
 use crate::events::{ChainEvent, Event, MempoolEvent, RemovalReason};
 use crate::mempool::RejectError;
-use crate::wallet::{Outgoing, PaymentId, TxStatus, TxStore, Wallet, WalletError};
-
-/// Appends transactions to the wallet's journal, which occasionally prunes settled ones.
-///
-/// # Errors
-/// The journal cannot be written.
-pub(crate) fn record_outgoing(
-    context: &WalletContext,
-    wallet: &mut Wallet,
-    tx_store: &TxStore,
-    sent: &[Outgoing],
-    key: Option<PaymentId>,
-) -> Result<(), WalletError> {
-    let chain = context.spec().chain_id();
-    wallet.record_with_key(chain, sent, key, |sent| is_settled(tx_store, sent))
-}
-
-/// Whether a transaction may be pruned from the journal. It stays in the history. Only the journal has
-/// comments, so those stay for good.
-pub(super) fn is_settled(tx_store: &TxStore, sent: &Outgoing) -> bool {
-    let place = tx_store.status(&sent.txid);
-    let is_buried =
-        place.is_some_and(|place| tx_store.confirmations(place).abs() >= SETTLED_DEPTH.into());
-    let has_comments = !sent.comment.is_empty() || !sent.to.is_empty();
-    (is_buried || sent.abandoned) && !has_comments
-}
+use crate::wallet::{TxStatus, TxStore, Wallet};
 
 /// Whether the journal has a payment that the chain lacks. This needs no sync of the wallet.
 pub(super) fn has_unconfirmed(context: &WalletContext, wallet: &Wallet) -> bool {
@@ -188,28 +162,4 @@ pub(crate) fn abandon(
         .abandon(&context.spec().chain_id(), &abandoned)?;
     open.tx_store.abandon(txid);
     history::save(context, open.wallet, (open.tx_store, open.index))
-}
-
-#[cfg(test)]
-mod tests {
-    use quarry_core::consensus::ChainSpec;
-
-    use super::*;
-
-    // A service that identifies withdrawals by comment would pay twice if the comment were pruned.
-    #[test]
-    fn transaction_with_a_comment_is_never_pruned() {
-        let genesis = ChainSpec::regtest().genesis_block();
-        let tx_store = TxStore::new(genesis.hash(), 0, 1);
-        let plain = Outgoing {
-            abandoned: true,
-            ..Outgoing::new(genesis.transactions[0].clone(), 1)
-        };
-        let recorded = Outgoing {
-            comment: "withdrawal 7".to_owned(),
-            ..plain.clone()
-        };
-        assert!(is_settled(&tx_store, &plain));
-        assert!(!is_settled(&tx_store, &recorded));
-    }
 }

@@ -1,0 +1,54 @@
+//! Records outgoing transactions in the wallet's journal, and decides which ones it may prune.
+
+use super::active_chain::SETTLED_DEPTH;
+use super::context::WalletContext;
+use crate::wallet::{Outgoing, PaymentId, TxStore, Wallet, WalletError};
+
+/// Appends transactions to the wallet's journal, which occasionally prunes settled ones.
+///
+/// # Errors
+/// The journal cannot be written.
+pub(super) fn record_outgoing(
+    context: &WalletContext,
+    wallet: &mut Wallet,
+    tx_store: &TxStore,
+    sent: &[Outgoing],
+    key: Option<PaymentId>,
+) -> Result<(), WalletError> {
+    let chain = context.spec().chain_id();
+    wallet.record_with_key(chain, sent, key, |sent| is_settled(tx_store, sent))
+}
+
+/// Whether a transaction may be pruned from the journal. It stays in the history. Only the journal has
+/// comments, so those stay for good.
+pub(super) fn is_settled(tx_store: &TxStore, sent: &Outgoing) -> bool {
+    let place = tx_store.status(&sent.txid);
+    let is_buried =
+        place.is_some_and(|place| tx_store.confirmations(place).abs() >= SETTLED_DEPTH.into());
+    let has_comments = !sent.comment.is_empty() || !sent.to.is_empty();
+    (is_buried || sent.abandoned) && !has_comments
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::consensus::ChainSpec;
+
+    use super::*;
+
+    // A service that identifies withdrawals by comment would pay twice if the comment were pruned.
+    #[test]
+    fn transaction_with_a_comment_is_never_pruned() {
+        let genesis = ChainSpec::regtest().genesis_block();
+        let tx_store = TxStore::new(genesis.hash(), 0, 1);
+        let plain = Outgoing {
+            abandoned: true,
+            ..Outgoing::new(genesis.transactions[0].clone(), 1)
+        };
+        let recorded = Outgoing {
+            comment: "withdrawal 7".to_owned(),
+            ..plain.clone()
+        };
+        assert!(is_settled(&tx_store, &plain));
+        assert!(!is_settled(&tx_store, &recorded));
+    }
+}
