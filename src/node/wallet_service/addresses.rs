@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use quarry_core::primitives::{Amount, PubkeyHash};
 
-use super::loaded::OpenWallet;
+use super::open::OpenWallet;
 use crate::wallet::Wallet;
 
 /// The address book: each labelled or revealed receiving address, with its label (empty by default)

@@ -4,8 +4,7 @@ use quarry_core::primitives::{Amount, Encode, OutPoint, PubkeyHash, Transaction,
 
 use super::context::WalletContext;
 use super::error::{BumpError, Error};
-use super::loaded::OpenWallet;
-use super::rebroadcast::wallet_transaction;
+use super::open::{OpenWallet, wallet_transaction};
 use super::spend;
 use super::spend::{SpendRequest, TxMetadata};
 use crate::wallet::spend::coin_selection::tx_bytes;

@@ -9,7 +9,7 @@ use quarry_core::util::input::trim;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::fate::Fate;
-use super::loaded::OpenWallet;
+use super::open::OpenWallet;
 use super::spend::SpendRequest;
 use crate::wallet::{PaymentId, SignedTransaction, WalletTx};
 

@@ -7,7 +7,7 @@ use super::active_chain::SETTLED_DEPTH;
 use super::candidates::{Candidates, origin};
 use super::context::WalletContext;
 use super::fate::SHALLOW_DEPTH;
-use super::loaded::OpenWallet;
+use super::open::OpenWallet;
 use super::spend::{is_spendable, wallet_coin};
 use crate::wallet::spend::coin_selection::INPUT_BYTES;
 use crate::wallet::{ListedCoin, WalletCoin};

@@ -8,6 +8,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `loaded` | one loaded wallet: its lock, unlock timer and locked coins |
+//! | `open` | a synced wallet as one call sees it |
 //! | `sync`, `rescan` | keeping the transaction store in sync with the chain and mempool |
 //! | `discovery` | the addresses that are watched before they are revealed |
 //! | `index` | a large wallet's transaction store on disk |
@@ -38,6 +39,7 @@ mod index;
 mod journal;
 mod loaded;
 mod merge;
+mod open;
 pub(crate) mod psbt;
 mod rebroadcast;
 mod rescan;
@@ -57,13 +59,14 @@ pub(crate) use context::{Peers, WalletContext};
 pub(crate) use error::{BumpError, Error};
 use fate::PaymentEvent;
 pub(crate) use index::INDEX_DIRECTORY;
-pub(crate) use loaded::{LoadedWallet, OpenWallet};
+pub(crate) use loaded::LoadedWallet;
 pub(crate) use merge::coins_to_merge;
+pub(crate) use open::{OpenWallet, wallet_transaction};
 use quarry_core::primitives::{Amount, BlockHash, PubkeyHash, Transaction};
 use quarry_core::util::log;
 use quarry_core::util::sync::lock;
+pub(crate) use rebroadcast::abandon;
 use rebroadcast::has_unconfirmed;
-pub(crate) use rebroadcast::{abandon, wallet_transaction};
 pub use startup::check_startup_wallets;
 use tokio::sync::broadcast::{Receiver, Sender, channel};
 

@@ -4,7 +4,7 @@ use quarry_core::keys::SecretKey;
 use quarry_core::primitives::{PubkeyHash, hash160};
 
 use super::error::Error;
-use super::loaded::OpenWallet;
+use super::open::OpenWallet;
 use crate::wallet::Psbt;
 
 /// Derives an input's key from its BIP32 origin in the PSBT. This covers addresses that a

@@ -7,10 +7,10 @@ use quarry_core::primitives::{Transaction, Txid};
 use quarry_core::util::log;
 
 use super::context::WalletContext;
-use super::error::{Error, db_read};
+use super::error::Error;
 use super::fate::cancelled_by;
 use super::history;
-use super::loaded::OpenWallet;
+use super::open::OpenWallet;
 use crate::events::{ChainEvent, Event, MempoolEvent, RemovalReason};
 use crate::mempool::RejectError;
 use crate::wallet::{TxStatus, TxStore, Wallet};
@@ -120,22 +120,6 @@ pub(super) const fn is_premature(error: &RejectError) -> bool {
         error,
         RejectError::NotFinal { .. } | RejectError::Rule(RuleError::SequenceLock { .. })
     )
-}
-
-/// Fetches a full wallet transaction from the transaction store or the chain.
-pub(crate) fn wallet_transaction(
-    context: &WalletContext,
-    open: &OpenWallet<'_>,
-    txid: &Txid,
-) -> Result<Option<Transaction>, Error> {
-    if let Some(tx) = open.tx_store.unconfirmed_tx(txid) {
-        return Ok(Some((*tx).clone()));
-    }
-    if let Some(location) = db_read(context.reader().transaction(txid))? {
-        return Ok(Some(location.tx));
-    }
-    // The transaction is not the wallet's, or its block has just been disconnected.
-    Ok(context.mempool.get_blocking(*txid).map(|tx| (*tx).clone()))
 }
 
 /// Abandons a transaction that is neither confirmed nor in the mempool, freeing its inputs.

@@ -16,7 +16,7 @@ use super::error::{Error, db_read};
 use super::fate;
 use super::idempotency::KeyedRequest;
 use super::journal::record_outgoing;
-use super::loaded::OpenWallet;
+use super::open::OpenWallet;
 use super::rebroadcast::is_premature;
 use crate::mempool::{EntryInfo, Policy, RejectError, TxSource};
 use crate::wallet::spend::ancestors::{self, Relative};

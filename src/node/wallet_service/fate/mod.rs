@@ -22,7 +22,7 @@ pub(super) use versions::cancelled_by;
 pub(crate) use versions::id_of;
 
 use super::context::WalletContext;
-use super::loaded::OpenWallet;
+use super::open::OpenWallet;
 use crate::wallet::{MissingAncestor, TxStatus, WalletTx};
 
 /// Confirmations below which a block is often replaced on a network with short blocks.

@@ -1,0 +1,118 @@
+//! A synced wallet as one call sees it, while that call holds the wallet's lock.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use quarry_core::primitives::{ChainId, OutPoint, PubkeyHash, Transaction, Txid};
+
+use super::context::WalletContext;
+use super::error::{Error, db_read};
+use super::fate::ErasedRewards;
+use super::index::Index;
+use crate::wallet::{ListedCoin, OwnedAddress, TxStore, Wallet};
+
+/// Exclusive access to a wallet and its synced transaction store.
+pub(crate) struct OpenWallet<'a> {
+    pub(crate) wallet: &'a mut Wallet,
+    pub(crate) tx_store: &'a mut TxStore,
+    pub(super) index: &'a mut Index,
+    /// Whether a transaction has been broadcast. The call must then not fail, or it may be repeated.
+    pub(super) has_sent: bool,
+    /// Coins excluded from automatic selection (`lockunspent`).
+    pub(crate) locked_coins: &'a mut BTreeSet<OutPoint>,
+    /// Unix time at which the wallet relocks; 0 if it is locked.
+    pub(crate) unlocked_until: u64,
+    /// The BIP44 coin type of the node's network.
+    pub(super) coin_type: u32,
+    pub(super) chain: ChainId,
+    pub(super) erased: &'a RefCell<ErasedRewards>,
+}
+
+impl OpenWallet<'_> {
+    /// Locks or unlocks coins, all or none. Unlocking with `points` of `None` clears every lock.
+    pub(crate) fn set_coin_locks(
+        &mut self,
+        chain: ChainId,
+        points: Option<Vec<OutPoint>>,
+        unlock: bool,
+        persistent: bool,
+    ) -> Result<(), Error> {
+        let Some(points) = points else {
+            if unlock {
+                self.wallet.unlock_coins(&chain, None)?;
+                self.locked_coins.clear();
+            }
+            return Ok(());
+        };
+        for point in &points {
+            if self.tx_store.status(&point.txid).is_none() {
+                return Err(Error::InvalidCoinLock("unknown transaction"));
+            }
+            if self.tx_store.output(point).is_none() {
+                return Err(Error::InvalidCoinLock("vout index out of bounds"));
+            }
+            if self.tx_store.coin(point).is_none() {
+                return Err(Error::InvalidCoinLock("expected unspent output"));
+            }
+            match (unlock, self.locked_coins.contains(point)) {
+                (true, false) => return Err(Error::InvalidCoinLock("expected locked output")),
+                (false, true) if !persistent => {
+                    return Err(Error::InvalidCoinLock("output already locked"));
+                }
+                (true, true) | (false, true | false) => {}
+            }
+        }
+        match (unlock, persistent) {
+            (true, _) => self.wallet.unlock_coins(&chain, Some(&points))?,
+            (false, true) => self.wallet.lock_coins(chain, &points)?,
+            (false, false) => {}
+        }
+        for point in points {
+            if unlock {
+                self.locked_coins.remove(&point)
+            } else {
+                self.locked_coins.insert(point)
+            };
+        }
+        Ok(())
+    }
+
+    /// Looks up one of the wallet's addresses on this network.
+    pub(crate) fn address(&self, hash: &PubkeyHash) -> Option<OwnedAddress> {
+        self.wallet.address(self.coin_type, hash)
+    }
+
+    /// Whether an address is one of the wallet's unlabelled change addresses.
+    pub(crate) fn is_change(&self, hash: &PubkeyHash) -> bool {
+        let owned = self.address(hash);
+        owned.is_some_and(|owned| owned.is_change()) && self.wallet.label(hash).is_none()
+    }
+
+    /// Whether `listunspent` calls a coin safe (Bitcoin Core, `AvailableCoins`). Either version of a bumped
+    /// transaction may confirm, so the outputs of both are unsafe until one does.
+    pub(crate) fn is_safe(&self, coin: &ListedCoin) -> bool {
+        let is_bumped = || {
+            let sent = self
+                .wallet
+                .outgoing_payment(&self.chain, &coin.outpoint.txid);
+            sent.is_some_and(|sent| sent.replaces.or(sent.replaced_by).is_some())
+        };
+        coin.confirmations > 0 || (coin.is_trusted && !is_bumped())
+    }
+}
+
+/// Fetches a full wallet transaction from the transaction store or the chain.
+pub(crate) fn wallet_transaction(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    txid: &Txid,
+) -> Result<Option<Transaction>, Error> {
+    if let Some(tx) = open.tx_store.unconfirmed_tx(txid) {
+        return Ok(Some((*tx).clone()));
+    }
+    if let Some(location) = db_read(context.reader().transaction(txid))? {
+        return Ok(Some(location.tx));
+    }
+    // The transaction is not the wallet's, or its block has just been disconnected.
+    Ok(context.mempool.get_blocking(*txid).map(|tx| (*tx).clone()))
+}
