@@ -5,6 +5,7 @@ use quarry_core::primitives::{Amount, Encode, OutPoint, PubkeyHash, Transaction,
 use super::context::WalletContext;
 use super::error::{BumpError, Error};
 use super::open::{OpenWallet, wallet_transaction};
+use super::relatives::ancestor_fee;
 use super::spend;
 use super::spend::{SpendRequest, TxMetadata};
 use crate::wallet::spend::coin_selection::tx_bytes;
@@ -190,7 +191,7 @@ impl Original {
                 return Ok((rate.max(FeeRate::per_kilobyte(raised)), minimum));
             }
         };
-        let owed = spend::ancestor_fee(context, &self.coins, rate)?;
+        let owed = ancestor_fee(context, &self.coins, rate)?;
         let fee = rate.fee(bytes)?.checked_add(owed).unwrap_or(Amount::MAX);
         if fee < minimum {
             let error = BumpError::FeeTooLow {

@@ -10,7 +10,7 @@ use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::fate::Fate;
 use super::open::OpenWallet;
-use super::spend::SpendRequest;
+use super::spend_request::SpendRequest;
 use crate::wallet::{PaymentId, SignedTransaction, WalletTx};
 
 /// The longest key in characters, as in Stripe's API.

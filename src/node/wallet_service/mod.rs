@@ -13,6 +13,7 @@
 //! | `discovery` | the addresses that are watched before they are revealed |
 //! | `index` | a large wallet's transaction store on disk |
 //! | `candidates`, `merge` | the coins that are offered to coin selection, or merged |
+//! | `spend_request`, `relatives` | the options of a new transaction; its relatives in the mempool |
 //! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
 //! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
 //! | `journal`, `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
@@ -42,8 +43,10 @@ mod merge;
 mod open;
 pub(crate) mod psbt;
 mod rebroadcast;
+mod relatives;
 mod rescan;
 pub(crate) mod spend;
+mod spend_request;
 mod startup;
 mod sync;
 

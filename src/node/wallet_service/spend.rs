@@ -1,8 +1,7 @@
 //! Builds, signs and broadcasts wallet transactions.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::RangeInclusive;
+use std::collections::{BTreeSet, HashMap};
 
 use itertools::Itertools;
 use quarry_core::keys::sign_input_randomized;
@@ -18,101 +17,15 @@ use super::idempotency::KeyedRequest;
 use super::journal::record_outgoing;
 use super::open::OpenWallet;
 use super::rebroadcast::is_premature;
-use crate::mempool::{EntryInfo, Policy, RejectError, TxSource};
-use crate::wallet::spend::ancestors::{self, Relative};
+use super::relatives::{ancestor_fee, conflicts};
+pub(crate) use super::spend_request::SpendRequest;
+use crate::mempool::{Policy, RejectError, TxSource};
 use crate::wallet::spend::coin_selection::{INPUT_BYTES, tx_bytes};
 use crate::wallet::spend::tx_builder::{self, FeeTerms};
 use crate::wallet::{
     self, FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError,
     PreparedTransaction, SignedTransaction, TxStatus, WalletCoin, WalletError,
 };
-
-/// The recipients and options of a transaction to build.
-pub(crate) struct SpendRequest {
-    pub(crate) recipients: Vec<(PubkeyHash, Amount)>,
-    /// Indexes of the recipients whose amounts the fee is subtracted from.
-    pub(crate) fee_payers: Vec<usize>,
-    pub(crate) fee_rate: FeeRate,
-    /// If set, only this address's coins are spent, and it receives the change.
-    pub(crate) from: Option<PubkeyHash>,
-    /// Preselected inputs, which are always spent.
-    pub(crate) fixed: Vec<WalletCoin>,
-    /// Whether coin selection may add inputs to the preselected ones.
-    pub(crate) add_inputs: bool,
-    /// The change destination; `None` reveals a new change address.
-    pub(crate) change: Option<PubkeyHash>,
-    /// Index of the change output.
-    pub(crate) change_position: Option<usize>,
-    /// Confirmation counts eligible for coin selection.
-    pub(crate) confirmations: RangeInclusive<u32>,
-    /// Whether unconfirmed outputs of other wallets' transactions may be spent.
-    pub(crate) include_unsafe: bool,
-    /// The transaction's `nLockTime`; `None` discourages fee sniping, where that is safe.
-    pub(crate) lock_time: Option<u32>,
-    /// Minimum absolute fee, regardless of the fee rate.
-    pub(crate) least_fee: Amount,
-    /// Maximum absolute fee.
-    pub(crate) max_fee: Amount,
-    /// Whether the transaction signals BIP125 replaceability.
-    pub(crate) replaceable: bool,
-    /// Maximum transaction size.
-    pub(crate) max_bytes: u64,
-}
-
-impl SpendRequest {
-    /// A request with default options that may spend any of the wallet's coins.
-    pub(crate) fn new(recipients: Vec<(PubkeyHash, Amount)>, fee_rate: FeeRate) -> Self {
-        Self {
-            recipients,
-            fee_payers: Vec::new(),
-            fee_rate,
-            from: None,
-            fixed: Vec::new(),
-            add_inputs: true,
-            change: None,
-            change_position: None,
-            confirmations: 0..=u32::MAX,
-            include_unsafe: false,
-            lock_time: None,
-            least_fee: Amount::ZERO,
-            max_fee: FeeTerms::default().max_fee,
-            replaceable: true,
-            max_bytes: MAX_TX_BYTES,
-        }
-    }
-
-    /// The least value with which one more coin would pay for the request without change.
-    fn missing_value(&self) -> Option<Amount> {
-        let bytes = tx_bytes(self.fixed.len() as u64 + 1, self.recipients.len() as u64).ok()?;
-        let fee = self
-            .fee_rate
-            .fee(bytes)
-            .ok()
-            .filter(|_| self.fee_payers.is_empty());
-        let needed =
-            Amount::checked_sum(self.recipients.iter().map(|(_, amount)| *amount).chain(fee))?;
-        needed.checked_sub(Amount::checked_sum(
-            self.fixed.iter().map(|it| it.coin.value),
-        )?)
-    }
-
-    /// A request that spends all of `coins` without change. Recipients with an amount receive it,
-    /// and the others share the rest equally.
-    pub(crate) fn sweep(
-        context: &WalletContext,
-        coins: Vec<WalletCoin>,
-        recipients: &[(PubkeyHash, Option<Amount>)],
-        fee_rate: FeeRate,
-    ) -> Result<Self, PaymentError> {
-        let owed = ancestor_fee(context, &coins, fee_rate)?;
-        let recipients = tx_builder::sweep_amounts(&coins, recipients, fee_rate, owed)?;
-        Ok(Self {
-            fixed: coins,
-            add_inputs: false,
-            ..Self::new(recipients, fee_rate)
-        })
-    }
-}
 
 /// Metadata recorded with an outgoing transaction.
 #[derive(Debug, Default)]
@@ -130,9 +43,6 @@ pub(crate) struct TxMetadata {
 /// Maximum number of unconfirmed parent transactions that coin selection excludes, one per retry,
 /// to stay within the mempool's chain limits. It then spends only confirmed coins.
 const MAX_EXCLUDED_PARENTS: u32 = 100;
-/// Maximum number of mempool transactions considered for the ancestors' fee, which takes quadratic
-/// time. The mempool accepts far fewer ancestors, and an omitted descendant only raises the fee.
-const MAX_RELATIVES: usize = 500;
 /// The part of a block that its header and a coinbase need, in bytes.
 const BLOCK_OVERHEAD: u64 = 300;
 /// Maximum number of change addresses that spending reveals. This many fill half of the maximum
@@ -375,67 +285,6 @@ fn prepare_package(
         payment.from.retain(|coin| !prepared.coins.contains(coin));
         payment.fixed = prepared.coins;
     }
-}
-
-/// The mempool transactions that spend any of `coins`.
-fn conflicts(context: &WalletContext, coins: &[WalletCoin]) -> BTreeSet<Txid> {
-    if coins.is_empty() {
-        return BTreeSet::new();
-    }
-    let points = coins.iter().map(|coin| coin.outpoint).collect();
-    let spenders = context.mempool.spenders_blocking(points);
-    spenders.into_iter().flatten().collect()
-}
-
-/// The fee that raises the unconfirmed ancestors of `coins` to `rate`.
-pub(super) fn ancestor_fee(
-    context: &WalletContext,
-    coins: &[WalletCoin],
-    rate: FeeRate,
-) -> Result<Amount, PaymentError> {
-    let unconfirmed = coins.iter().filter(|coin| coin.confirmations == 0);
-    let parents: BTreeSet<Txid> = unconfirmed.map(|coin| coin.outpoint.txid).collect();
-    if parents.is_empty() || rate == FeeRate::ZERO {
-        return Ok(Amount::ZERO);
-    }
-    let mempool = &context.mempool;
-    let mut entries: BTreeMap<Txid, EntryInfo> = BTreeMap::new();
-    for txid in &parents {
-        let Some(parent) = mempool.entry_blocking(*txid) else {
-            continue;
-        };
-        let found = mempool.ancestors_blocking(*txid).into_iter().flatten();
-        entries.extend(found.chain([parent]).map(|entry| (entry.txid, entry)));
-        if entries.len() >= MAX_RELATIVES {
-            break;
-        }
-    }
-    let ancestors: Vec<Txid> = entries.keys().copied().collect();
-    for txid in ancestors {
-        if entries.len() >= MAX_RELATIVES {
-            break;
-        }
-        let found = mempool.descendants_blocking(txid).into_iter().flatten();
-        entries.extend(found.map(|entry| (entry.txid, entry)));
-    }
-    // A descendant cannot pay for the ancestors if the new transaction replaces it. Nor is it
-    // relied on if it has other unconfirmed parents. Parents sort before their children.
-    let replaced = conflicts(context, coins);
-    let mut entries: Vec<EntryInfo> = entries.into_values().collect();
-    entries.sort_by_key(|entry| entry.ancestors.count);
-    let mut relatives = BTreeMap::new();
-    for entry in entries {
-        let has_parents = entry.depends.iter().all(|it| relatives.contains_key(it));
-        if has_parents && !replaced.contains(&entry.txid) {
-            let relative = Relative {
-                fee: i128::from(entry.fee.units()) + i128::from(entry.priority),
-                size: entry.size,
-                parents: entry.depends,
-            };
-            relatives.insert(entry.txid, relative);
-        }
-    }
-    ancestors::ancestor_fee(relatives, parents.into_iter().collect(), rate)
 }
 
 /// Returns a change address, normally a new one.

@@ -1,0 +1,98 @@
+//! What a caller asks of a new transaction.
+
+use std::ops::RangeInclusive;
+
+use quarry_core::primitives::{Amount, PubkeyHash};
+
+use super::context::WalletContext;
+use super::relatives::ancestor_fee;
+use crate::wallet::spend::coin_selection::tx_bytes;
+use crate::wallet::spend::tx_builder::{self, FeeTerms};
+use crate::wallet::{FeeRate, MAX_TX_BYTES, PaymentError, WalletCoin};
+
+/// The recipients and options of a transaction to build.
+pub(crate) struct SpendRequest {
+    pub(crate) recipients: Vec<(PubkeyHash, Amount)>,
+    /// Indexes of the recipients whose amounts the fee is subtracted from.
+    pub(crate) fee_payers: Vec<usize>,
+    pub(crate) fee_rate: FeeRate,
+    /// If set, only this address's coins are spent, and it receives the change.
+    pub(crate) from: Option<PubkeyHash>,
+    /// Preselected inputs, which are always spent.
+    pub(crate) fixed: Vec<WalletCoin>,
+    /// Whether coin selection may add inputs to the preselected ones.
+    pub(crate) add_inputs: bool,
+    /// The change destination; `None` reveals a new change address.
+    pub(crate) change: Option<PubkeyHash>,
+    /// Index of the change output.
+    pub(crate) change_position: Option<usize>,
+    /// Confirmation counts eligible for coin selection.
+    pub(crate) confirmations: RangeInclusive<u32>,
+    /// Whether unconfirmed outputs of other wallets' transactions may be spent.
+    pub(crate) include_unsafe: bool,
+    /// The transaction's `nLockTime`; `None` discourages fee sniping, where that is safe.
+    pub(crate) lock_time: Option<u32>,
+    /// Minimum absolute fee, regardless of the fee rate.
+    pub(crate) least_fee: Amount,
+    /// Maximum absolute fee.
+    pub(crate) max_fee: Amount,
+    /// Whether the transaction signals BIP125 replaceability.
+    pub(crate) replaceable: bool,
+    /// Maximum transaction size.
+    pub(crate) max_bytes: u64,
+}
+
+impl SpendRequest {
+    /// A request with default options that may spend any of the wallet's coins.
+    pub(crate) fn new(recipients: Vec<(PubkeyHash, Amount)>, fee_rate: FeeRate) -> Self {
+        Self {
+            recipients,
+            fee_payers: Vec::new(),
+            fee_rate,
+            from: None,
+            fixed: Vec::new(),
+            add_inputs: true,
+            change: None,
+            change_position: None,
+            confirmations: 0..=u32::MAX,
+            include_unsafe: false,
+            lock_time: None,
+            least_fee: Amount::ZERO,
+            max_fee: FeeTerms::default().max_fee,
+            replaceable: true,
+            max_bytes: MAX_TX_BYTES,
+        }
+    }
+
+    /// The least value with which one more coin would pay for the request without change.
+    pub(super) fn missing_value(&self) -> Option<Amount> {
+        let bytes = tx_bytes(self.fixed.len() as u64 + 1, self.recipients.len() as u64).ok()?;
+        let fee = self
+            .fee_rate
+            .fee(bytes)
+            .ok()
+            .filter(|_| self.fee_payers.is_empty());
+        let needed =
+            Amount::checked_sum(self.recipients.iter().map(|(_, amount)| *amount).chain(fee))?;
+        needed.checked_sub(Amount::checked_sum(
+            self.fixed.iter().map(|it| it.coin.value),
+        )?)
+    }
+
+    /// A request that spends all of `coins` without change. Recipients with an amount receive it,
+    /// and the others share the rest equally.
+    pub(crate) fn sweep(
+        context: &WalletContext,
+        coins: Vec<WalletCoin>,
+        recipients: &[(PubkeyHash, Option<Amount>)],
+        fee_rate: FeeRate,
+    ) -> Result<Self, PaymentError> {
+        let owed = ancestor_fee(context, &coins, fee_rate)?;
+        let recipients = tx_builder::sweep_amounts(&coins, recipients, fee_rate, owed)?;
+        Ok(Self {
+            fixed: coins,
+            add_inputs: false,
+            ..Self::new(recipients, fee_rate)
+        })
+    }
+}
