@@ -53,7 +53,7 @@ pub(crate) mod testing;
 mod tests;
 
 pub use block_index::BlockIndex;
-pub use block_index::{ChainTip, TipStatus};
+pub use block_index::{ChainTip, HeaderInfo, TipStatus};
 pub use clock::{Clock, SettableClock, system_clock};
 #[allow(deprecated)]
 pub use compat::*;
@@ -63,10 +63,11 @@ pub use handle::{ChainHandle, PendingBlockResult};
 pub(crate) use hints::HintSource;
 pub use prepared::PreparedBlock;
 pub use proposal::ProposalError;
-pub use reader::{AllCoins, ChainReader, HeaderInfo, Tip, TxLocation};
+pub use reader::{AllCoins, ChainReader, TxLocation};
 pub use reindex::{Outcome, Progress, ReindexError, Reindexed, reindex};
 pub use signature_cache::SignatureCache;
 pub use verify::{
     Audit, ColumnAudit, ColumnDigest, Inspection, Revalidation, inspect, stored_spec,
 };
+pub use view::Tip;
 pub use writer::{ChainOptions, ChainWriter, WriterFailure, open};

@@ -14,72 +14,21 @@ use itertools::{Either, Itertools};
 use quarry_core::consensus::{ChainSpec, HeaderChain, ParentContext};
 use quarry_core::primitives::{
     Block, BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, Decode, HEADER_LEN, OutPoint,
-    PubkeyHash, Transaction, Txid, Work,
+    PubkeyHash, Transaction, Txid,
 };
 
 use super::archive::no_block_at;
-use super::block_index::{BlockIndex, ChainTip};
+use super::block_index::{BlockIndex, ChainTip, HeaderInfo};
 use super::error::SubmitError;
 use super::state::SharedState;
-use super::view::View;
-use crate::storage::{BodyState, HistoryEntry, StorageError, Store, StoredBlock};
+use super::view::{Tip, View};
+use crate::storage::{HistoryEntry, StorageError, Store, StoredBlock};
 
 /// Number of consecutive hashes at the start of a block locator, before the step size doubles.
 const LOCATOR_DENSE: u32 = 10;
 /// Bytes of old blocks that are read for the headers of one response. Reading small blocks in order
 /// is faster than looking up their headers, but reading large ones is slower.
 const HEADER_SCAN_BYTES: usize = if cfg!(test) { 1 << 10 } else { 2 << 20 };
-
-/// The tip of the active chain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Tip {
-    /// The block hash.
-    pub hash: BlockHash,
-    /// The block height.
-    pub height: u32,
-    /// The block header.
-    pub header: BlockHeader,
-    /// Cumulative work of the chain.
-    pub chainwork: Work,
-    /// Median time past: the median timestamp of this block and its ten predecessors.
-    pub median_time_past: u32,
-}
-
-impl Tip {
-    pub(super) fn of(block_index: &BlockIndex) -> Self {
-        let (hash, record) = block_index.tip();
-        Self {
-            hash,
-            height: record.height,
-            header: record.header,
-            chainwork: record.chainwork,
-            median_time_past: block_index.median_time_past(&hash),
-        }
-    }
-}
-
-/// A block index entry.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HeaderInfo {
-    /// The block hash.
-    pub hash: BlockHash,
-    /// The header.
-    pub header: BlockHeader,
-    /// The block height.
-    pub height: u32,
-    /// Cumulative work up to and including this block.
-    pub chainwork: Work,
-    /// The block's validation status.
-    pub state: BodyState,
-    /// Whether the block or one of its ancestors is invalid.
-    pub is_invalid: bool,
-    /// Whether the block is on the active chain.
-    pub in_active_chain: bool,
-    /// Median time past: the median timestamp of this block and its ten predecessors.
-    pub median_time_past: u32,
-    /// Number of transactions, if the body is stored.
-    pub tx_count: Option<u32>,
-}
 
 /// A confirmed transaction and its location in the active chain.
 #[derive(Debug, Clone, PartialEq, Eq)]

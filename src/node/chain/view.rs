@@ -1,13 +1,40 @@
-//! [`View`]: the chain at one tip, on a RocksDB snapshot (decision 38 in `docs/dev/decisions`).
+//! [`View`]: the chain at one [`Tip`], on a RocksDB snapshot (decision 38 in `docs/dev/decisions`).
 
 use std::sync::Arc;
 
-use quarry_core::primitives::BlockHash;
+use quarry_core::primitives::{BlockHash, BlockHeader, Work};
 
 use super::archive::Archive;
 use super::block_index::BlockIndex;
-use super::reader::Tip;
 use crate::storage::Store;
+
+/// The tip of the active chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tip {
+    /// The block hash.
+    pub hash: BlockHash,
+    /// The block height.
+    pub height: u32,
+    /// The block header.
+    pub header: BlockHeader,
+    /// Cumulative work of the chain.
+    pub chainwork: Work,
+    /// Median time past: the median timestamp of this block and its ten predecessors.
+    pub median_time_past: u32,
+}
+
+impl Tip {
+    pub(super) fn of(block_index: &BlockIndex) -> Self {
+        let (hash, record) = block_index.tip();
+        Self {
+            hash,
+            height: record.height,
+            header: record.header,
+            chainwork: record.chainwork,
+            median_time_past: block_index.median_time_past(&hash),
+        }
+    }
+}
 
 /// What [`ChainReader::view`](super::ChainReader::view) reads instead of the current state.
 pub(super) struct View {

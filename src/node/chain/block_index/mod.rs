@@ -24,7 +24,6 @@ use quarry_core::primitives::{BlockHash, BlockHeader, CoinHasher, Work};
 pub use tips::{ChainTip, TipStatus};
 
 use super::archive::Archive;
-use super::reader::HeaderInfo;
 use crate::storage::{ArchivedSides, BodyState, BranchState, HeaderRecord};
 
 /// Fork choice order: most work, then first received.
@@ -62,6 +61,29 @@ impl Entry {
     fn has_body(&self) -> bool {
         matches!(self.record.state, BodyState::Stored | BodyState::Connected)
     }
+}
+
+/// A block index entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HeaderInfo {
+    /// The block hash.
+    pub hash: BlockHash,
+    /// The header.
+    pub header: BlockHeader,
+    /// The block height.
+    pub height: u32,
+    /// Cumulative work up to and including this block.
+    pub chainwork: Work,
+    /// The block's validation status.
+    pub state: BodyState,
+    /// Whether the block or one of its ancestors is invalid.
+    pub is_invalid: bool,
+    /// Whether the block is on the active chain.
+    pub in_active_chain: bool,
+    /// Median time past: the median timestamp of this block and its ten predecessors.
+    pub median_time_past: u32,
+    /// Number of transactions, if the body is stored.
+    pub tx_count: Option<u32>,
 }
 
 /// The tree of all known headers.
