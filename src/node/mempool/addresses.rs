@@ -1,12 +1,10 @@
 //! Index of mempool transactions by address (public key hash).
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use quarry_core::primitives::{PubkeyHash, Transaction, Txid};
+use quarry_core::primitives::{PubkeyHash, Txid};
 
 use super::entry::Entry;
-use super::graph::TxGraph;
 
 /// The effect of the mempool's transactions on the balance of one address, in satoshis.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -62,29 +60,19 @@ impl AddressIndex {
         self.0.clear();
     }
 
-    /// Returns the effect of the mempool's transactions on the balance of an address.
-    pub(super) fn delta(&self, graph: &TxGraph, key: &PubkeyHash) -> AddressDelta {
-        let mut delta = AddressDelta::default();
+    /// Returns the satoshis that the mempool's transactions pay to an address and spend from it.
+    pub(super) fn totals(&self, key: &PubkeyHash) -> (u128, u128) {
+        let (mut received, mut spent) = (0_u128, 0_u128);
         for (_, amounts) in self.of(key) {
-            delta.received += u128::from(amounts.received);
-            delta.spent += u128::from(amounts.spent);
+            received += u128::from(amounts.received);
+            spent += u128::from(amounts.spent);
         }
-        let some = self.of(key).take(AddressDelta::MAX_TXIDS);
-        let some = graph.in_order(some.map(|(txid, _)| txid));
-        delta.txids = some.into_iter().map(|entry| entry.txid).collect();
-        delta
+        (received, spent)
     }
 
-    /// Returns the transactions that pay an address or spend its coins, parents before children.
-    pub(super) fn transactions(
-        &self,
-        graph: &TxGraph,
-        key: &PubkeyHash,
-    ) -> Vec<(Txid, Arc<Transaction>)> {
-        let all = graph.in_order(self.of(key).map(|(txid, _)| txid));
-        all.into_iter()
-            .map(|entry| (entry.txid, Arc::clone(&entry.tx)))
-            .collect()
+    /// Returns the transactions that pay an address or spend its coins, ordered by txid.
+    pub(super) fn txids(&self, key: &PubkeyHash) -> impl Iterator<Item = &Txid> {
+        self.of(key).map(|(txid, _)| txid)
     }
 
     fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Amounts)> {

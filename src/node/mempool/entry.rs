@@ -1,4 +1,4 @@
-//! Mempool entries, and candidates on their way to becoming entries.
+//! Mempool entries, and the submissions and candidates on their way to becoming entries.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -19,6 +19,25 @@ const ENTRY_OVERHEAD: u64 = 1700;
 const INPUT_OVERHEAD: u64 = 350;
 /// Memory per output beyond its serialized size, including its slot in the address index.
 const OUTPUT_OVERHEAD: u64 = 150;
+
+/// A transaction to submit, with an optional fee limit.
+#[derive(Debug, Clone)]
+pub struct TxSubmission {
+    /// The transaction.
+    pub tx: Arc<Transaction>,
+    /// Reject the transaction if its fee rate exceeds this many sat/kvB (`maxfeerate`).
+    pub max_fee_rate: Option<u64>,
+}
+
+impl TxSubmission {
+    /// Creates a submission without a fee limit.
+    pub const fn new(tx: Arc<Transaction>) -> Self {
+        Self {
+            tx,
+            max_fee_rate: None,
+        }
+    }
+}
 
 /// Totals for a set of transactions, such as an entry and its ancestors.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -10,7 +10,7 @@
 //! | `pool` | [`Pool`], which combines the components below |
 //! | `graph`, `entry`, `addresses` | entries, their links and their indexes |
 //! | `policy`, `rate`, `priority` | limits, fee rates and fee deltas |
-//! | `admission`, `rbf`, `error` | admission checks, replace-by-fee and reject reasons |
+//! | `admission`, `rbf`, `package_rbf`, `error` | admission checks, replace-by-fee and reject reasons |
 //! | `eviction` | the memory limit and the rolling minimum fee |
 //! | `reorg`, `orphanage` | transactions awaiting revalidation or a parent |
 //! | `block_assembly`, `fee_estimator` | block templates and fee estimates |
@@ -34,6 +34,7 @@ mod eviction;
 mod fee_estimator;
 mod graph;
 mod orphanage;
+mod package_rbf;
 mod pagination;
 mod persist;
 mod policy;
@@ -53,7 +54,7 @@ mod tests;
 pub use addresses::AddressDelta;
 pub use admission::ChainView;
 pub use block_assembly::{TemplateTransactions, TemplateTx};
-pub use entry::{Candidate, EntryInfo, Package};
+pub use entry::{Candidate, EntryInfo, Package, TxSubmission};
 pub use error::{MempoolError, RejectClass, RejectError};
 pub use fee_estimator::{FeeEstimate, MAX_TARGET};
 pub use orphanage::{OrphanInfo, PeerName};
@@ -64,7 +65,7 @@ pub use pool::{MempoolInfo, Pool};
 pub use priority::{Priority, TooManyPriorities};
 pub use rate::FeeRate;
 pub(crate) use service::handle::ImportOptions;
-pub use service::handle::{Accepted, MempoolHandle, PackageResult, TxSource, TxSubmission};
+pub use service::handle::{Accepted, MempoolHandle, PackageResult, TxSource};
 pub(crate) use service::spawn_read_only;
 pub use service::{MempoolTask, corrupt_files, spawn, spawn_with_file};
 

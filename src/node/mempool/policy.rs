@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use quarry_core::primitives::{Amount, Encode, OutPoint, Txid};
 
-use super::service::handle::TxSubmission;
+use super::entry::TxSubmission;
 
 /// Maximum package size in bytes (Bitcoin Core, `MAX_PACKAGE_WEIGHT` / 4).
 const MAX_PACKAGE_BYTES: usize = 101_000;

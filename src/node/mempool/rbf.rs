@@ -3,14 +3,12 @@
 //! The rules are BIP125's without the opt-in signal: full RBF, as in Bitcoin Core since version 28
 //! (`policy/rbf.cpp`). A replacement must pay for its own relay, so that an attacker cannot flood
 //! the network with versions of one transaction, and must not lower a miner's fee rate or total
-//! fees. The rules apply to a single transaction, or to a parent and child together (Bitcoin Core,
-//! `PackageRBFChecks`).
+//! fees. `package_rbf` applies the rules to a parent and child together.
 
 use std::collections::BTreeSet;
 
 use quarry_core::primitives::{Amount, Transaction, Txid};
 
-use super::admission::Validator;
 use super::entry::{Candidate, Package, Replaced};
 use super::error::RejectError;
 use super::graph::TxGraph;
@@ -20,56 +18,6 @@ use super::rate::fee_at;
 /// Maximum transactions that one replacement may evict, including descendants (BIP125 rule 5;
 /// Bitcoin Core, `MAX_REPLACEMENT_CANDIDATES`). Bounds the cost of validating it.
 pub(super) const MAX_REPLACED: u64 = 100;
-
-/// A parent and child that passed the package RBF checks, and the transactions they replace.
-#[derive(Debug)]
-pub(super) struct Pair {
-    pub(super) parent: Candidate,
-    pub(super) child: Candidate,
-    /// Totals for parent and child.
-    pub(super) sums: Package,
-    pub(super) replaced: Replaced,
-}
-
-/// A package RBF failure, attributed to the parent or the child.
-#[derive(Debug)]
-pub(super) enum PairError {
-    Parent(RejectError),
-    Child(RejectError),
-}
-
-/// Checks the package RBF rules for a parent and a child, both of which have passed
-/// [`Validator::pre_checks`].
-///
-/// # Errors
-/// Returns the first rule that fails.
-pub(super) fn check_pair_replacement(
-    validator: &Validator<'_>,
-    parent: Candidate,
-    child: Candidate,
-    now: u64,
-) -> Result<Pair, PairError> {
-    let (graph, policy) = (validator.graph, validator.policy);
-    check_no_mempool_parents(&parent).map_err(PairError::Parent)?;
-    check_no_mempool_parents(&child).map_err(PairError::Child)?;
-    let replaced = replaced_by(graph, &[&parent.tx, &child.tx]);
-    let replaced = replaced.map_err(PairError::Parent)?;
-    let mut sums = parent.sums();
-    sums.add(&child.sums());
-    validator
-        .check_pair_limits(&parent.txid, &sums)
-        .and_then(|()| check_replacement_fee(graph, policy, sums.paid(), &sums, &replaced))
-        .and_then(|()| validator.check_package_fee(&sums, now))
-        .and_then(|()| check_child_pays(&parent.sums(), &sums))
-        .and_then(|()| check_descendant_rates(graph, &sums, &replaced))
-        .map_err(PairError::Child)?;
-    Ok(Pair {
-        parent,
-        child,
-        sums,
-        replaced,
-    })
-}
 
 /// Checks the RBF rules for one transaction, and returns the transactions it would evict.
 ///
@@ -90,7 +38,10 @@ pub(super) fn check_replacement(
 }
 
 /// Finds the direct conflicts of `transactions` and their descendants, enforcing rule 5.
-fn replaced_by(graph: &TxGraph, transactions: &[&Transaction]) -> Result<Replaced, RejectError> {
+pub(super) fn replaced_by(
+    graph: &TxGraph,
+    transactions: &[&Transaction],
+) -> Result<Replaced, RejectError> {
     let inputs = transactions.iter().flat_map(|tx| &tx.inputs);
     let spenders = inputs.filter_map(|input| graph.spender(&input.previous_output));
     let direct: BTreeSet<Txid> = spenders.copied().collect();
@@ -142,7 +93,7 @@ fn check_parents(
 /// Checks that the fee rate exceeds that of each direct conflict, and that the fee covers all
 /// evicted fees (rule 3) plus the replacement's own relay (rule 4). The comparison uses the
 /// modified fee in `sums`; `fee` is used only in the error.
-fn check_replacement_fee(
+pub(super) fn check_replacement_fee(
     graph: &TxGraph,
     policy: &Policy,
     fee: Amount,
@@ -175,7 +126,7 @@ fn check_replacement_fee(
 ///
 /// This is weaker than Bitcoin Core's `ImprovesFeerateDiagram`: a replacement rejected here
 /// fails or at best ties that check, but not vice versa.
-fn check_descendant_rates(
+pub(super) fn check_descendant_rates(
     graph: &TxGraph,
     sums: &Package,
     replaced: &Replaced,
@@ -211,27 +162,5 @@ fn check_rate(sums: &Package, txid: &Txid, other: &Package) -> Result<(), Reject
         found: found.per_kilobyte(),
         other: *txid,
         rate: rate.per_kilobyte(),
-    })
-}
-
-/// Checks that a member of a pair has no in-mempool parent, which might pay too little to be mined
-/// with it.
-fn check_no_mempool_parents(candidate: &Candidate) -> Result<(), RejectError> {
-    match candidate.parents.first() {
-        Some(parent) => Err(RejectError::NewUnconfirmed { parent: *parent }),
-        None => Ok(()),
-    }
-}
-
-/// Checks that the child raises the package's fee rate above the parent's, so that it improves the
-/// chance of being mined rather than only funding the replacement.
-fn check_child_pays(parent: &Package, both: &Package) -> Result<(), RejectError> {
-    let (found, parent) = (both.rate(), parent.rate());
-    if found > parent {
-        return Ok(());
-    }
-    Err(RejectError::ChildRate {
-        found: found.per_kilobyte(),
-        parent: parent.per_kilobyte(),
     })
 }

@@ -19,10 +19,10 @@ use super::error::RejectError;
 use super::eviction::RollingMinFee;
 use super::fee_estimator::{Estimator, FeeEstimate};
 use super::graph::{TxGraph, parents_first};
+use super::package_rbf::Pair;
 use super::pagination::{self, Cursor, Page};
 use super::policy::Policy;
 use super::priority::{FeeDeltas, Priority, TooManyPriorities};
-use super::rbf::Pair;
 use super::reorg::ReorgQueue;
 use super::short_ids;
 use crate::events::{MempoolEvent, RemovalReason};
@@ -310,12 +310,23 @@ impl Pool {
 
     /// Returns the effect of the mempool's transactions on the balance of an address.
     pub fn address_delta(&self, key: &PubkeyHash) -> AddressDelta {
-        self.graph.addresses().delta(&self.graph, key)
+        let addresses = self.graph.addresses();
+        let (received, spent) = addresses.totals(key);
+        let some = addresses.txids(key).take(AddressDelta::MAX_TXIDS);
+        let some = self.graph.in_order(some);
+        AddressDelta {
+            received,
+            spent,
+            txids: some.into_iter().map(|entry| entry.txid).collect(),
+        }
     }
 
     /// Returns the transactions that pay an address or spend its coins, parents before children.
     pub fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
-        self.graph.addresses().transactions(&self.graph, key)
+        let all = self.graph.in_order(self.graph.addresses().txids(key));
+        all.into_iter()
+            .map(|entry| (entry.txid, Arc::clone(&entry.tx)))
+            .collect()
     }
 
     /// Removes expired transactions and their descendants. `now` is in Unix seconds.

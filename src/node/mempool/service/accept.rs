@@ -12,8 +12,8 @@ use crate::chain::{ChainHandle, Clock};
 use crate::mempool::admission::ChainView;
 use crate::mempool::entry::{AdmissionKind, Arrival, Candidate};
 use crate::mempool::error::RejectError;
+use crate::mempool::package_rbf::{Pair, PairError, check_pair_replacement};
 use crate::mempool::pool::Pool;
-use crate::mempool::rbf::{self, Pair, PairError};
 
 /// Runs the second validation pass on a batch and inserts the valid transactions.
 pub(super) struct Acceptor<'a> {
@@ -277,8 +277,7 @@ impl Acceptor<'_> {
             coins_of(&parent.tx, parent.txid, height, false).collect();
         let child = self.pre_checks(batch, second, &package_coins);
         let child = child.map_err(|error| (second, error))?;
-        let pair =
-            rbf::check_pair_replacement(&self.pool.validator(), parent, child, (self.clock)());
+        let pair = check_pair_replacement(&self.pool.validator(), parent, child, (self.clock)());
         pair.map_err(|error| match error {
             PairError::Parent(error) => (first, error),
             PairError::Child(error) => (second, error),

@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::chain::{ChainReader, Clock};
 use crate::mempool::addresses::AddressDelta;
 use crate::mempool::block_assembly::TemplateTransactions;
-use crate::mempool::entry::EntryInfo;
+use crate::mempool::entry::{EntryInfo, TxSubmission};
 use crate::mempool::error::RejectError;
 use crate::mempool::fee_estimator::{FeeEstimate, MAX_TARGET};
 use crate::mempool::orphanage::{OrphanInfo, PeerName};
@@ -34,25 +34,6 @@ pub enum TxSource {
     Local,
     /// A peer. Transactions with missing inputs are kept as orphans, within the peer's quota.
     Peer(PeerName),
-}
-
-/// A transaction to submit, with an optional fee limit.
-#[derive(Debug, Clone)]
-pub struct TxSubmission {
-    /// The transaction.
-    pub tx: Arc<Transaction>,
-    /// Reject the transaction if its fee rate exceeds this many sat/kvB (`maxfeerate`).
-    pub max_fee_rate: Option<u64>,
-}
-
-impl TxSubmission {
-    /// Creates a submission without a fee limit.
-    pub const fn new(tx: Arc<Transaction>) -> Self {
-        Self {
-            tx,
-            max_fee_rate: None,
-        }
-    }
 }
 
 /// A transaction that was accepted or was already in the mempool.

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use accept::Acceptor;
 use batch::{Batch, BatchItem, Origin, ScriptVerifier, fetch_coins, parents_first};
-use handle::{BatchRequest, Command, MempoolHandle, Mode, TxSource, TxSubmission};
+use handle::{BatchRequest, Command, MempoolHandle, Mode, TxSource};
 use load::Loader;
 pub use load::corrupt_files;
 use orphans::OrphanProcessor;
@@ -33,7 +33,7 @@ use tokio::task::JoinError;
 use crate::chain::{ChainHandle, ChainReader, Clock, SignatureCache, Tip};
 use crate::events::{ChainEvent, Event, EventReader, Lagged, PeerEvent};
 use crate::mempool::admission::ChainView;
-use crate::mempool::entry::{AdmissionKind, Arrival, Candidate};
+use crate::mempool::entry::{AdmissionKind, Arrival, Candidate, TxSubmission};
 use crate::mempool::error::MempoolError;
 use crate::mempool::policy::Policy;
 use crate::mempool::pool::Pool;
