@@ -10,10 +10,10 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
+use super::context::ServerContext;
 use super::jobs::Work;
 use super::limits::{LINE_BURST, LINES_PER_SECOND, MAX_LINE, TICK, WRITE_TIMEOUT};
-use super::server::ServerContext;
-use super::session::{Session, SessionOutput};
+use super::session::{FoundBlock, Session, SessionOutput};
 use super::slot::Slot;
 use super::stats::Stats;
 
@@ -57,12 +57,13 @@ impl<R: AsyncRead + Unpin> Lines<R> {
     }
 }
 
-/// Serves one connection until it closes.
-pub async fn run(
+/// Serves one connection until it closes. Passes each block that the miner finds to `submit`.
+pub async fn run<F: Future<Output = ()>>(
     stream: TcpStream,
     context: Arc<ServerContext>,
     mut work: watch::Receiver<Option<Arc<Work>>>,
     slot: Arc<Slot>,
+    submit: impl Fn(FoundBlock) -> F,
 ) {
     // Failing to set `TCP_NODELAY` only delays responses.
     let _ = stream.set_nodelay(true);
@@ -70,7 +71,7 @@ pub async fn run(
     let mut counted = Counted::new(Arc::clone(&context.stats), context.session(latest));
     let reason = tokio::select! {
         () = slot.close.cancelled() => "evicted, or the node is shutting down",
-        reason = event_loop(stream, &context, &mut counted.session, &mut work, &slot) => reason,
+        reason = event_loop(stream, &context, &mut counted.session, &mut work, &slot, submit) => reason,
     };
     log::debug!(reason, "Stratum connection closed");
 }
@@ -95,12 +96,13 @@ impl Drop for Counted {
 }
 
 /// Runs the connection's event loop and returns the reason for closing.
-async fn event_loop(
+async fn event_loop<F: Future<Output = ()>>(
     stream: TcpStream,
     context: &ServerContext,
     session: &mut Session,
     work: &mut watch::Receiver<Option<Arc<Work>>>,
     slot: &Slot,
+    submit: impl Fn(FoundBlock) -> F,
 ) -> &'static str {
     let (reader, mut writer) = stream.into_split();
     let mut lines = Lines::new(reader);
@@ -151,7 +153,7 @@ async fn event_loop(
             context.stats.record(&name, event, context.now());
         }
         if let Some(found) = block {
-            context.submit(found).await;
+            submit(found).await;
         }
         if !responses.is_empty() {
             let text = responses.join("\n") + "\n";

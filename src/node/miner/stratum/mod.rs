@@ -16,6 +16,7 @@
 //! | `session` | a connection's protocol state machine |
 //! | `stats` | per-worker statistics |
 //! | `job_source` | the template shared by all connections |
+//! | `context` | the clock and extra nonce allocation shared by all connections |
 //! | `connection` | socket I/O for one connection |
 //! | `server` | accept loop, eviction and block submission |
 //! | `slot` | a connection's share activity, which decides eviction |
@@ -26,6 +27,7 @@
 //! (chosen by the miner).
 
 mod connection;
+mod context;
 mod difficulty;
 mod fuzzing;
 mod job_source;

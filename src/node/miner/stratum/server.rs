@@ -1,9 +1,8 @@
-//! The Stratum server: accept loop, connection eviction, and the context through which connections
-//! submit blocks.
+//! The Stratum server: accept loop, connection eviction and block submission.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -17,11 +16,12 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::connection;
+use super::context::ServerContext;
 use super::job_source::JobSource;
-use super::jobs::{EXTRA_NONCE1_LEN, Work};
+use super::jobs::Work;
 use super::limits::{FAIR_SHARE_SLOTS, MAX_CONNECTIONS, MAX_PER_ADDRESS};
 use super::payout::Payouts;
-use super::session::{FoundBlock, Now, Session};
+use super::session::FoundBlock;
 use super::slot::Slot;
 use super::stats::{Stats, StratumInfo, WorkerInfo};
 use crate::chain::{BlockAccepted, ChainHandle, Clock, PreparedBlock};
@@ -106,13 +106,17 @@ pub fn serve(
         started,
     };
     let context = Arc::new(ServerContext {
-        chain,
+        spec: Arc::clone(chain.reader().spec()),
         clock,
         started,
         payouts: config.payouts,
         // Start at a random value, so that nodes mining to the same address assign different extra
         // nonces.
         next_extra_nonce: AtomicU32::new(getrandom::u32().map_err(std::io::Error::other)?),
+        stats: Arc::clone(&handle.stats),
+    });
+    let submitter = Arc::new(BlockSubmitter {
+        chain,
         rejected: rejected_sender,
         stats: Arc::clone(&handle.stats),
         last_fork_tip: Mutex::default(),
@@ -122,7 +126,7 @@ pub fn serve(
     let task = tokio::spawn(async move {
         tokio::join!(
             source.run(rejected, cancel.clone()),
-            accept(listener, limit, context, work, cancel.clone()),
+            accept(listener, limit, context, submitter, work, cancel.clone()),
         );
     });
     Ok((handle, task))
@@ -132,6 +136,7 @@ async fn accept(
     listener: TcpListener,
     limit: usize,
     context: Arc<ServerContext>,
+    submitter: Arc<BlockSubmitter>,
     work: watch::Receiver<Option<Arc<Work>>>,
     cancel: CancellationToken,
 ) {
@@ -162,11 +167,13 @@ async fn accept(
             break;
         };
         let slot = Arc::new(Slot::new(now, cancel.child_token()));
+        let submitter = Arc::clone(&submitter);
         let connection = connection::run(
             stream,
             Arc::clone(&context),
             work.clone(),
             Arc::clone(&slot),
+            move |found| Arc::clone(&submitter).submit(found),
         );
         connections.spawn(from, slot, async move {
             connection.await;
@@ -276,34 +283,16 @@ impl Connections {
     }
 }
 
-/// State shared by all connections: the clock, extra nonce allocation and block submission.
-pub(super) struct ServerContext {
-    pub(super) chain: ChainHandle,
-    pub(super) clock: Clock,
-    pub(super) started: Instant,
-    pub(super) payouts: Payouts,
-    pub(super) next_extra_nonce: AtomicU32,
-    pub(super) rejected: mpsc::Sender<BlockHash>,
-    pub(super) stats: Arc<Stats>,
+/// Submits the blocks that the connections find.
+struct BlockSubmitter {
+    chain: ChainHandle,
+    rejected: mpsc::Sender<BlockHash>,
+    stats: Arc<Stats>,
     /// The most recent tip during which a stale block was submitted.
-    pub(super) last_fork_tip: Mutex<Option<BlockHash>>,
+    last_fork_tip: Mutex<Option<BlockHash>>,
 }
 
-impl ServerContext {
-    pub(super) fn now(&self) -> Now {
-        Now {
-            unix: (self.clock)(),
-            uptime: self.started.elapsed(),
-        }
-    }
-
-    /// Creates the session for a new connection, with a unique `extranonce1`.
-    pub(super) fn session(&self, work: Option<Arc<Work>>) -> Session {
-        let spec = Arc::clone(self.chain.reader().spec());
-        let number = self.next_extra_nonce.fetch_add(1, Ordering::Relaxed);
-        Session::new(spec, self.payouts, extra_nonce1(number), work, self.now())
-    }
-
+impl BlockSubmitter {
     /// Returns whether a block on `parent` is stale and another stale block was already submitted
     /// during the current tip. One is enough to show the fork; at a low difficulty, storing them
     /// all would let a miner fill the disk.
@@ -315,7 +304,7 @@ impl ServerContext {
     }
 
     /// Submits a solved block to the chain, from where it is announced to peers.
-    pub(super) async fn submit(&self, found: FoundBlock) {
+    async fn submit(self: Arc<Self>, found: FoundBlock) {
         let FoundBlock { block, worker } = found;
         let (hash, parent) = (block.hash(), block.header.prev_block);
         if self.is_surplus_stale_block(&parent) {
@@ -347,14 +336,6 @@ impl ServerContext {
             }
         }
     }
-}
-
-/// Derives `extranonce1` from a connection number. The third byte is 0xff, which the CPU miner's
-/// counters never reach, so external miners and CPU threads paying the same address hash different
-/// headers.
-const fn extra_nonce1(number: u32) -> [u8; EXTRA_NONCE1_LEN] {
-    let [_, a, b, c] = number.to_be_bytes();
-    [a, b, 0xff, c]
 }
 
 #[cfg(test)]
@@ -517,19 +498,12 @@ mod tests {
     fn one_stale_block_is_stored_per_tip() {
         let chain = TestChain::new();
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-        let context = ServerContext {
+        let submitter = Arc::new(BlockSubmitter {
             chain: chain.handle().clone(),
-            clock: chain.as_clock(),
-            started: Instant::now(),
-            payouts: Payouts {
-                address_version: 0,
-                node: None,
-            },
-            next_extra_nonce: AtomicU32::new(0),
             rejected: mpsc::channel(1).0,
             stats: Arc::default(),
             last_fork_tip: Mutex::default(),
-        };
+        });
         let parent = || chain.reader().tip().hash;
         let siblings = |parent: BlockHash| -> Vec<Block> {
             let salts = 0..5;
@@ -540,18 +514,11 @@ mod tests {
         for height in 1..4 {
             for block in siblings(parent()) {
                 let worker = "worker".into();
-                runtime.block_on(context.submit(FoundBlock { block, worker }));
+                runtime.block_on(Arc::clone(&submitter).submit(FoundBlock { block, worker }));
             }
             assert_eq!(chain.reader().tip().height, height);
             let headers = chain.reader().header_count();
             assert_eq!(headers, 1 + 2 * height as usize, "one stale block per tip");
         }
-    }
-
-    #[test]
-    fn extra_nonces_are_unique_and_disjoint_from_cpu_miner() {
-        let all: std::collections::HashSet<_> = (0..70_000).map(extra_nonce1).collect();
-        assert_eq!(all.len(), 70_000);
-        assert!(all.iter().all(|one| one[2] == 0xff));
     }
 }

@@ -1,0 +1,59 @@
+//! [`ServerContext`], from which each connection gets its session and the time.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Instant;
+
+use quarry_core::consensus::ChainSpec;
+
+use super::jobs::{EXTRA_NONCE1_LEN, Work};
+use super::payout::Payouts;
+use super::session::{Now, Session};
+use super::stats::Stats;
+use crate::chain::Clock;
+
+/// State shared by all connections: the clock, extra nonce allocation and statistics.
+pub(super) struct ServerContext {
+    pub(super) spec: Arc<ChainSpec>,
+    pub(super) clock: Clock,
+    pub(super) started: Instant,
+    pub(super) payouts: Payouts,
+    pub(super) next_extra_nonce: AtomicU32,
+    pub(super) stats: Arc<Stats>,
+}
+
+impl ServerContext {
+    pub(super) fn now(&self) -> Now {
+        Now {
+            unix: (self.clock)(),
+            uptime: self.started.elapsed(),
+        }
+    }
+
+    /// Creates the session for a new connection, with a unique `extranonce1`.
+    pub(super) fn session(&self, work: Option<Arc<Work>>) -> Session {
+        let spec = Arc::clone(&self.spec);
+        let number = self.next_extra_nonce.fetch_add(1, Ordering::Relaxed);
+        Session::new(spec, self.payouts, extra_nonce1(number), work, self.now())
+    }
+}
+
+/// Derives `extranonce1` from a connection number. The third byte is 0xff, which the CPU miner's
+/// counters never reach, so external miners and CPU threads paying the same address hash different
+/// headers.
+const fn extra_nonce1(number: u32) -> [u8; EXTRA_NONCE1_LEN] {
+    let [_, a, b, c] = number.to_be_bytes();
+    [a, b, 0xff, c]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extra_nonces_are_unique_and_disjoint_from_cpu_miner() {
+        let all: std::collections::HashSet<_> = (0..70_000).map(extra_nonce1).collect();
+        assert_eq!(all.len(), 70_000);
+        assert!(all.iter().all(|one| one[2] == 0xff));
+    }
+}
