@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, Block, BlockHash, PubkeyHash, Txid};
 use quarry_core::util::format;
-use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
+use tokio::sync::broadcast::{Receiver, Sender};
 use tokio::task::block_in_place;
 use tokio_util::sync::CancellationToken;
 
 use super::event_logger::Notice;
-use super::running::NodeView;
+use crate::chain::ChainHandle;
 use crate::events::{ChainEvent, Entry, Event, EventReader};
+use crate::network::NetworkHandle;
+use crate::wallet_service::WalletService;
 use crate::wallet_service::fate::PaymentEvent;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,11 +50,15 @@ pub struct Reorg {
 
 /// Follows a node from its creation on. It needs a multi-threaded runtime.
 pub struct ActivityWatch {
-    node: NodeView,
+    chain: ChainHandle,
+    wallets: WalletService,
+    network: NetworkHandle,
     payout: Option<PubkeyHash>,
     /// A subscription keeps blocks in memory until it reads them, so only a terminal has one.
     events: Option<(EventReader, Receiver<Vec<PaymentEvent>>)>,
     notices: Receiver<Notice>,
+    /// Keeps the channel of `notices` open.
+    _notice_sender: Sender<Notice>,
     /// The names of the connected peers, by peer ID.
     peers: BTreeMap<String, String>,
     /// The latest block that this node has mined.
@@ -62,13 +68,23 @@ pub struct ActivityWatch {
 }
 
 impl ActivityWatch {
-    pub(super) fn new(node: NodeView, payout: Option<PubkeyHash>, is_polled: bool) -> Self {
+    pub(super) fn new(
+        chain: ChainHandle,
+        wallets: WalletService,
+        network: NetworkHandle,
+        notices: Sender<Notice>,
+        payout: Option<PubkeyHash>,
+        is_polled: bool,
+    ) -> Self {
         // Without a terminal, this releases the events that wait for their first subscriber.
-        let payments = node.wallets.subscribe();
+        let payments = wallets.subscribe();
         Self {
-            events: is_polled.then(|| (node.chain.subscribe(), payments)),
-            notices: node.notices(),
-            node,
+            events: is_polled.then(|| (chain.subscribe(), payments)),
+            notices: notices.subscribe(),
+            _notice_sender: notices,
+            chain,
+            wallets,
+            network,
             payout,
             peers: BTreeMap::new(),
             mined: None,
@@ -84,7 +100,7 @@ impl ActivityWatch {
     /// Waits for a reorg. Returns `None` once the node stops.
     pub async fn next_reorg(&mut self, stop: &CancellationToken) -> Option<Reorg> {
         loop {
-            // The channel stays open while `self.node` exists, so an error means skipped reorgs.
+            // The channel stays open while `self` exists, so an error means skipped reorgs.
             if let Ok(notice) = stop.run_until_cancelled(self.notices.recv()).await? {
                 let Notice::Reorg {
                     fork_height,
@@ -104,7 +120,7 @@ impl ActivityWatch {
     }
 
     async fn peer_changes(&mut self) -> Vec<Activity> {
-        let peers = self.node.network().peers().await.into_iter().map(|peer| {
+        let peers = self.network.peers().await.into_iter().map(|peer| {
             let end = format::peer_id(&peer.peer_id);
             // The multiaddr starts with /ip4/IP or /ip6/IP.
             let at = peer.address.split('/').nth(2).unwrap_or_default();
@@ -138,7 +154,7 @@ impl ActivityWatch {
                 Err(TryRecvError::Empty | TryRecvError::Closed) => break,
             }
         }
-        let end = self.node.chain.events().next_number();
+        let end = self.chain.events().next_number();
         let mut mined: HashSet<_> = self.mined.into_iter().collect();
         let mut events: Vec<Arc<Event>> = Vec::new();
         while reader.position() < end
@@ -191,13 +207,13 @@ impl ActivityWatch {
 
     /// Returns the operator's addresses among those that the blocks reward.
     fn owned<'a>(&self, blocks: impl IntoIterator<Item = &'a Block>) -> HashSet<PubkeyHash> {
-        let coin_type = self.node.chain.reader().spec().coin_type;
+        let coin_type = self.chain.reader().spec().coin_type;
         let paid = blocks
             .into_iter()
             .flat_map(payouts)
             .map(|(hash, _)| hash)
             .collect();
-        let mut owned = self.node.wallets.owned(coin_type, &paid);
+        let mut owned = self.wallets.owned(coin_type, &paid);
         owned.extend(self.payout);
         owned
     }
@@ -209,10 +225,10 @@ impl ActivityWatch {
         old_tip: BlockHash,
         stop: &CancellationToken,
     ) -> Option<Reorg> {
-        let reader = self.node.chain.reader();
+        let reader = self.chain.reader();
         let old = reader.header_info(&old_tip)?;
         let disconnected = old.height - fork_height;
-        let has_addresses = self.payout.is_some() || !self.node.wallets.names().is_empty();
+        let has_addresses = self.payout.is_some() || !self.wallets.names().is_empty();
         let (mut hash, mut lost) = (old_tip, Vec::new());
         for _ in (0..disconnected).take_while(|_| has_addresses) {
             let block = reader.block(&hash).ok()?.filter(|_| !stop.is_cancelled())?;

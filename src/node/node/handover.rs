@@ -3,12 +3,15 @@
 //! Its sockets and HTTP connections stay open, and requests wait for the restored state.
 //! `node.json` and the cookie stay valid.
 
+use std::sync::Arc;
+
 use super::config::Config;
-use super::running::Published;
+use super::datadir::NetworkDir;
 use super::servers::Servers;
 use crate::chain::SettableClock;
 use crate::miner::{AutoMining, HashRate};
 use crate::network::Controls;
+use crate::rpc::{Cookie, NodeFile};
 
 /// The settings that RPC calls can change while the node runs.
 pub(super) struct Adjustable {
@@ -37,6 +40,34 @@ impl Adjustable {
             wallets: Vec::new(),
             unloaded_wallets: Vec::new(),
         }
+    }
+}
+
+/// Guard that removes `node.json` and the RPC cookie, through which commands find the node.
+pub(super) struct Published {
+    dir: NetworkDir,
+    node_file: NodeFile,
+    cookie: Arc<Cookie>,
+}
+
+impl Published {
+    pub(super) const fn new(dir: NetworkDir, node_file: NodeFile, cookie: Arc<Cookie>) -> Self {
+        Self {
+            dir,
+            node_file,
+            cookie,
+        }
+    }
+
+    pub(super) fn cookie(&self) -> Arc<Cookie> {
+        Arc::clone(&self.cookie)
+    }
+}
+
+impl Drop for Published {
+    fn drop(&mut self) {
+        self.node_file.remove(self.dir.path());
+        self.cookie.remove();
     }
 }
 

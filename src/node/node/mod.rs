@@ -6,6 +6,7 @@
 //! | `datadir` | data directory layout, database locking, offline access and reindex |
 //! | `doctor` | read-only diagnosis of a data directory |
 //! | `start`, `running`, `tasks` | startup order, task supervision and graceful shutdown |
+//! | `start_error` | the reasons why a node does not start |
 //! | `handover` | state kept across the restart that restores a snapshot |
 //! | `servers`, `p2p_ports` | the sockets and HTTP connections, which outlive that restart |
 //! | `mock_time` | the clock of a regtest chain that is dated in the future |
@@ -38,6 +39,7 @@ mod running;
 mod servers;
 mod signals;
 mod start;
+mod start_error;
 mod tasks;
 mod telemetry;
 
@@ -71,6 +73,6 @@ pub use handover::Handover;
 pub use quarry_core::util::format::shell_word;
 pub use running::{NodeError, NodeStatus, NodeView, RunningNode};
 pub use signals::stop_on_signals;
-pub use start::StartError;
 pub use start::start;
+pub use start_error::StartError;
 pub use telemetry::{LogFormat, TelemetryError, init as init_telemetry};

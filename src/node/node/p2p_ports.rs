@@ -15,7 +15,7 @@ use tokio::net::TcpSocket;
 
 use super::config::Config;
 use super::config::ports::{self, ListenAt, Service};
-use super::start::StartError;
+use super::start_error::StartError;
 use crate::network::{self, NetworkError};
 
 /// The reserved P2P listen addresses.

@@ -1,7 +1,6 @@
 //! A running node: status queries, task supervision and graceful shutdown.
 
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
 use quarry_core::primitives::{Amount, PubkeyHash};
@@ -12,17 +11,16 @@ use tokio_util::sync::CancellationToken;
 
 use super::activity::ActivityWatch;
 use super::config::Endpoints;
-use super::datadir::NetworkDir;
 use super::event_logger::Notice;
 use super::funding;
-use super::handover::{Adjustable, Handover, Presence};
+use super::handover::{Adjustable, Handover, Presence, Published};
 use super::servers::Servers;
 use super::tasks::{TaskError, TaskExit, Tasks};
 use crate::chain::{ChainHandle, SettableClock, Tip};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
 use crate::network::{Condition, NetworkHandle, NetworkStatus, SyncProgress};
-use crate::rpc::{ClockChange, Cookie, NodeFile, Restart};
+use crate::rpc::{ClockChange, Restart};
 use crate::wallet_service::WalletService;
 
 /// Shutdown timeout. Tasks still running after it are abandoned, which is safe for the database.
@@ -81,34 +79,6 @@ pub(super) struct Parts {
     pub(super) published: Published,
 }
 
-/// Guard that removes `node.json` and the RPC cookie, through which commands find the node.
-pub(super) struct Published {
-    dir: NetworkDir,
-    node_file: NodeFile,
-    cookie: Arc<Cookie>,
-}
-
-impl Published {
-    pub(super) const fn new(dir: NetworkDir, node_file: NodeFile, cookie: Arc<Cookie>) -> Self {
-        Self {
-            dir,
-            node_file,
-            cookie,
-        }
-    }
-
-    pub(super) fn cookie(&self) -> Arc<Cookie> {
-        Arc::clone(&self.cookie)
-    }
-}
-
-impl Drop for Published {
-    fn drop(&mut self) {
-        self.node_file.remove(self.dir.path());
-        self.cookie.remove();
-    }
-}
-
 /// A running node. It runs until [`RunningNode::run`] returns.
 pub struct RunningNode {
     parts: Parts,
@@ -134,8 +104,8 @@ pub struct NodeStatus {
 /// A cloneable handle for querying a node while [`RunningNode::run`] drives it.
 #[derive(Clone)]
 pub struct NodeView {
-    pub(super) chain: ChainHandle,
-    pub(super) wallets: WalletService,
+    chain: ChainHandle,
+    wallets: WalletService,
     mempool: MempoolHandle,
     network: NetworkHandle,
     miner: MinerHandle,
@@ -188,7 +158,14 @@ impl NodeView {
     /// `is_polled`, the watch reports only reorgs.
     #[doc(hidden)]
     pub fn watch_activity(&self, payout: Option<PubkeyHash>, is_polled: bool) -> ActivityWatch {
-        ActivityWatch::new(self.clone(), payout, is_polled)
+        ActivityWatch::new(
+            self.chain.clone(),
+            self.wallets.clone(),
+            self.network.clone(),
+            self.notices.clone(),
+            payout,
+            is_polled,
+        )
     }
 
     /// Subscribes to future notices.

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::config::ports::{self, Bound, Service};
 use super::config::{Config, Endpoints};
 use super::p2p_ports::P2pPorts;
-use super::start::{StartError, system};
+use super::start_error::{StartError, system};
 use crate::explorer;
 use crate::http::{self, Server};
 use crate::rpc::{self, Restart};

@@ -18,24 +18,24 @@ use tokio::sync::broadcast;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::config::ports::PortError;
 use super::config::{Config, Endpoints};
-use super::datadir::open::{self, OpenError};
+use super::datadir::open;
 use super::event_logger::{self, NOTICE_CAPACITY, Notice};
-use super::fd_limit::{FdLimit, TooFewFiles};
+use super::fd_limit::FdLimit;
 use super::funding;
-use super::handover::{Adjustable, Handover, Presence};
+use super::handover::{Adjustable, Handover, Presence, Published};
 use super::mining;
 use super::mock_time;
-use super::running::{Parts, Published, RunningNode};
+use super::running::{Parts, RunningNode};
 use super::servers::Servers;
+use super::start_error::{StartError, system};
 use super::tasks::{TaskError, Tasks};
 use super::telemetry;
 use crate::chain::{ChainHandle, ChainOptions, SettableClock};
 use crate::explorer::{self, ExplorerContext};
 use crate::mempool::{self, MempoolHandle, Policy};
 use crate::miner::{self, MinerConfig, MinerHandle, Payouts, StratumConfig, StratumHandle};
-use crate::network::{self, Controls, NetworkError, NetworkHandle};
+use crate::network::{self, Controls, NetworkHandle};
 use crate::rpc::{
     self, ActiveCalls, Cookie, LongPolls, NodeFile, Restart, RpcConfig, RpcContext, RpcUser,
 };
@@ -48,37 +48,6 @@ const OPEN_CANCEL_TIMEOUT: Duration = Duration::from_secs(4);
 const ABORT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Interval between checks whether the saved mempool has been loaded.
 const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(2);
-
-/// The node could not start. Its stored data is unchanged.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The file descriptor limit is too low.
-    #[error(transparent)]
-    Files(#[from] TooFewFiles),
-    /// The chain database cannot be opened.
-    #[error(transparent)]
-    Open(#[from] OpenError),
-    /// A listen port cannot be bound.
-    #[error(transparent)]
-    Port(#[from] PortError),
-    /// The P2P network failed to start.
-    #[error(transparent)]
-    Network(#[from] NetworkError),
-    /// The RPC cookie cannot be created.
-    #[error(transparent)]
-    Cookie(#[from] rpc::CookieError),
-    /// The OS failed to provide a thread, socket or file.
-    #[error("cannot start {what}: {source}")]
-    System {
-        /// The component that was being started.
-        what: &'static str,
-        /// The OS error.
-        source: io::Error,
-    },
-    /// Shutdown was requested during startup. This is not a failure.
-    #[error("shutdown was requested while the node was starting")]
-    Stopped,
-}
 
 /// Starts a node. Cancelling `stop` shuts it down, even during startup. With a `handover`, the node
 /// takes the place of one that stopped to restore a snapshot.
@@ -558,10 +527,6 @@ fn node_file(endpoints: &Endpoints, network: &NetworkHandle) -> NodeFile {
 async fn after_cancel(stop: &CancellationToken, delay: Duration) {
     stop.cancelled().await;
     sleep(delay).await;
-}
-
-pub(super) fn system(what: &'static str) -> impl Fn(io::Error) -> StartError {
-    move |source| StartError::System { what, source }
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {

@@ -1,0 +1,44 @@
+//! [`StartError`]: the reasons why a node does not start.
+
+use std::io;
+
+use super::config::ports::PortError;
+use super::datadir::open::OpenError;
+use super::fd_limit::TooFewFiles;
+use crate::network::NetworkError;
+use crate::rpc;
+
+/// The node could not start. Its stored data is unchanged.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The file descriptor limit is too low.
+    #[error(transparent)]
+    Files(#[from] TooFewFiles),
+    /// The chain database cannot be opened.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// A listen port cannot be bound.
+    #[error(transparent)]
+    Port(#[from] PortError),
+    /// The P2P network failed to start.
+    #[error(transparent)]
+    Network(#[from] NetworkError),
+    /// The RPC cookie cannot be created.
+    #[error(transparent)]
+    Cookie(#[from] rpc::CookieError),
+    /// The OS failed to provide a thread, socket or file.
+    #[error("cannot start {what}: {source}")]
+    System {
+        /// The component that was being started.
+        what: &'static str,
+        /// The OS error.
+        source: io::Error,
+    },
+    /// Shutdown was requested during startup. This is not a failure.
+    #[error("shutdown was requested while the node was starting")]
+    Stopped,
+}
+
+pub(super) fn system(what: &'static str) -> impl Fn(io::Error) -> StartError {
+    move |source| StartError::System { what, source }
+}
