@@ -1,5 +1,6 @@
-//! The node services that RPC methods use.
+//! The node services and settings that RPC methods use.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
@@ -11,16 +12,28 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
+use super::restart::Restart;
 use super::server::active_calls::ActiveCalls;
 use crate::chain::{ChainHandle, ChainReader, Clock, SettableClock};
 use crate::mempool::{MempoolHandle, Pool};
-use crate::miner::{MinerHandle, StratumHandle};
-use crate::network::{NetworkHandle, SyncProgress, has_had_peers};
+use crate::miner::{HashRate, MinerHandle, StratumHandle};
+use crate::network::{Controls, NetworkHandle, SyncProgress, has_had_peers};
 use crate::rpc::error::{RpcError, stopped};
 use crate::wallet_service::{Peers, WalletContext, WalletService};
 
 /// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
 pub(crate) const MAX_LONG_POLLS: usize = 8;
+
+/// The settings with which a node was started, and the means to restart it.
+#[derive(Debug, Default)]
+pub(crate) struct NodeInfo {
+    pub(crate) name: Option<String>,
+    pub(crate) p2p: Option<SocketAddr>,
+    pub(crate) explorer: Option<SocketAddr>,
+    pub(crate) controls: Controls,
+    pub(crate) hash_rate: Option<HashRate>,
+    pub(crate) restart: Restart,
+}
 
 /// Limits the number of concurrent `getblocktemplate` long polls.
 #[derive(Debug)]

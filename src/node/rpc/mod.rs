@@ -14,7 +14,7 @@
 //! | `methods` | the method table and handlers, one module per help category |
 //! | `results` | the result structs that handlers share with the CLI and the lab |
 //! | `json` | conversions between JSON and amounts, blocks, transactions and descriptors |
-//! | `context` | the node services available to handlers |
+//! | `context` | the node services and settings available to handlers |
 //! | `error` | error codes, and the mapping from other modules' errors |
 
 mod client;
@@ -47,7 +47,7 @@ pub use server::cookie::{COOKIE_FILE, Cookie, CookieError};
 pub use server::users::{NewUserError, RpcUser, UserError};
 pub use server::{MAX_BODY, RpcConfig, serve};
 
+pub(crate) use context::NodeInfo;
 pub(crate) use in_process::InProcess;
-pub(crate) use methods::network::node_info::NodeInfo;
 pub(crate) use restart::{ClockChange, Restart};
 pub(crate) use server::{limits, router};

@@ -1,7 +1,7 @@
 //! Network methods: P2P status, peer information and traffic.
 
 mod controls;
-pub(crate) mod node_info;
+mod node_info;
 pub(crate) mod peers;
 
 use std::collections::{BTreeMap, HashSet};

@@ -1,30 +1,16 @@
 //! `getnodeinfo`: what a controller on another host needs to know about a node.
 
-use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
 
 use crate::chain::SettableClock;
 use crate::miner::{HashRate, MinerHandle};
-use crate::network::Controls;
-use crate::rpc::Restart;
 use crate::rpc::results::{ConfiguredControls, GetNodeInfo};
 use crate::rpc::schema::method::{Call, Method, RpcResult};
 
 use super::controls::{allowed_list, describe};
 use super::network;
-
-/// The settings with which a node was started, and the means to restart it.
-#[derive(Debug, Default)]
-pub(crate) struct NodeInfo {
-    pub(crate) name: Option<String>,
-    pub(crate) p2p: Option<SocketAddr>,
-    pub(crate) explorer: Option<SocketAddr>,
-    pub(crate) controls: Controls,
-    pub(crate) hash_rate: Option<HashRate>,
-    pub(crate) restart: Restart,
-}
 
 pub(super) const GET_NODE_INFO: Method = Method {
     name: "getnodeinfo",

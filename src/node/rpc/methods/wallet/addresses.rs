@@ -7,14 +7,14 @@ use quarry_core::primitives::{Amount, PubkeyHash, Script};
 use quarry_core::util::input::trim;
 use serde_json::{Map, Value, json};
 
-use super::descriptors::put_descriptor;
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, db_read, truncated};
 use crate::rpc::json::amount::amount;
 use crate::rpc::results::{DecimalAmount, GetAddressBalance};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::wallet::{
-    self, AddressCoins, BalanceContext, Balances, OwnedAddress, TxStore, Wallet, check_label,
+    self, AddressCoins, BalanceContext, Balances, Descriptor, OwnedAddress, TxStore, Wallet,
+    check_label,
 };
 use crate::wallet_service::OpenWallet;
 use crate::wallet_service::addresses::{groupings, labelled};
@@ -251,6 +251,18 @@ fn getaddressinfo(call: &Call<'_>) -> RpcResult {
         put("labels", label.into_iter().collect());
         Ok(Value::Object(fields))
     })
+}
+
+/// Adds the `desc` and `parent_desc` fields of an address.
+fn put_descriptor(
+    fields: &mut Map<String, Value>,
+    call: &Call<'_>,
+    descriptor: &Descriptor,
+    index: u32,
+) {
+    let spec = call.context.spec();
+    fields.insert("desc".into(), json!(descriptor.text_at(index, spec)));
+    fields.insert("parent_desc".into(), json!(descriptor.to_text(spec)));
 }
 
 fn put_key(fields: &mut Map<String, Value>, wallet: &Wallet, hash: &PubkeyHash) {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quarry_core::primitives::{OutPoint, PubkeyHash};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::addresses::{checked_label, label};
@@ -273,18 +273,6 @@ fn listdescriptors(call: &Call<'_>) -> RpcResult {
     };
     let descriptors: Vec<Value> = listed.iter().map(show).collect();
     Ok(json!({ "wallet_name": wallet.loaded.name(), "descriptors": descriptors }))
-}
-
-/// Adds the `desc` and `parent_desc` fields of an address.
-pub(crate) fn put_descriptor(
-    fields: &mut Map<String, Value>,
-    call: &Call<'_>,
-    descriptor: &Descriptor,
-    index: u32,
-) {
-    let spec = call.context.spec();
-    fields.insert("desc".into(), json!(descriptor.text_at(index, spec)));
-    fields.insert("parent_desc".into(), json!(descriptor.to_text(spec)));
 }
 
 /// Parses `[{"txid": …, "vout": …}, …]`.
