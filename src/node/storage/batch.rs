@@ -6,7 +6,7 @@
 use quarry_core::primitives::{
     BlockHash, BlockUndo, Coin, CoinStats, OutPoint, PubkeyHash, Txid, UtxoDiff,
 };
-use rocksdb::{ColumnFamily, WriteBatch};
+use rocksdb::{ColumnFamily, DB, WriteBatch};
 
 use super::checksum;
 use super::codec;
@@ -15,7 +15,6 @@ use super::records::{
     ArchivedSides, BlockSummary, HeaderRecord, SideSummary, StoredHeader, TransactionRecord,
     encode_coin, encode_stats, encode_undo,
 };
-use super::store::Store;
 
 /// Changes to one column family in the order in which they were made: a key and its new value, or
 /// `None` for a deletion.
@@ -25,10 +24,10 @@ type Changes<const KEY_LEN: usize, V> = Vec<([u8; KEY_LEN], Option<V>)>;
 /// the processor overlaps their cache misses.
 const GATHERED: usize = 128;
 
-/// A set of changes that [`Store::commit`] writes atomically.
+/// A set of changes that [`Store::commit`](super::Store::commit) writes atomically.
 #[must_use = "a batch does nothing until it is committed"]
 pub struct Batch<'s> {
-    store: &'s Store,
+    db: &'s DB,
     inner: WriteBatch,
     /// Index entries, held back so that those of all blocks in the batch are sorted together.
     history: Changes<ADDRESS_HISTORY_LEN, Txid>,
@@ -38,9 +37,9 @@ pub struct Batch<'s> {
 }
 
 impl<'s> Batch<'s> {
-    pub(super) fn new(store: &'s Store, inner: WriteBatch) -> Self {
+    pub(super) fn new(db: &'s DB, inner: WriteBatch) -> Self {
         Self {
-            store,
+            db,
             inner,
             history: Vec::new(),
             transactions: Vec::new(),
@@ -81,7 +80,7 @@ impl<'s> Batch<'s> {
     }
 
     pub(super) fn put(&mut self, column: &'static str, key: &[u8], value: &[u8]) {
-        let handle = self.store.column(column);
+        let handle = column::handle(self.db, column);
         self.put_with(column, handle, key, |out| out.extend_from_slice(value));
     }
 
@@ -102,7 +101,7 @@ impl<'s> Batch<'s> {
     }
 
     pub(super) fn delete(&mut self, column: &'static str, key: &[u8]) {
-        self.inner.delete_cf(self.store.column(column), key);
+        self.inner.delete_cf(column::handle(self.db, column), key);
     }
 
     /// Writes changes in key order. Of several changes to one key, the last one takes effect.
@@ -121,7 +120,7 @@ impl<'s> Batch<'s> {
         for same_prefix in order.chunk_by_mut(|a, b| a.0 == b.0) {
             same_prefix.sort_unstable_by_key(|(_, at)| (&changes[*at].0, *at));
         }
-        let handle = self.store.column(column);
+        let handle = column::handle(self.db, column);
         let mut run = Vec::with_capacity(GATHERED.min(order.len()));
         for positions in order.chunks(GATHERED) {
             run.extend(positions.iter().map(|(_, at)| changes[*at]));

@@ -2,8 +2,10 @@
 
 use quarry_core::primitives::{BlockHash, OutPoint, PubkeyHash, Txid};
 
-/// Names of the column families.
+/// The column families.
 pub(super) mod column {
+    use rocksdb::{ColumnFamily, DB};
+
     pub const META: &str = "meta";
     pub const HEADERS: &str = "headers";
     pub const BODIES: &str = "bodies";
@@ -26,6 +28,11 @@ pub(super) mod column {
         ADDRESS_HISTORY,
         TRANSACTIONS,
     ];
+
+    pub fn handle<'db>(db: &'db DB, name: &'static str) -> &'db ColumnFamily {
+        db.cf_handle(name)
+            .expect("every column family is opened with the database")
+    }
 }
 
 /// Keys of the `meta` column family.

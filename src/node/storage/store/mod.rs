@@ -208,10 +208,8 @@ impl Store {
         })
     }
 
-    pub(super) fn column(&self, name: &'static str) -> &ColumnFamily {
-        self.db
-            .cf_handle(name)
-            .expect("every column family is opened with the database")
+    fn column(&self, name: &'static str) -> &ColumnFamily {
+        column::handle(&self.db, name)
     }
 
     fn get(&self, column: &'static str, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
@@ -223,12 +221,12 @@ impl Store {
 
     /// An empty batch.
     pub fn batch(&self) -> Batch<'_> {
-        Batch::new(self, WriteBatch::default())
+        Batch::new(&self.db, WriteBatch::default())
     }
 
     /// An empty batch that can hold `bytes` without growing.
     pub(crate) fn batch_with_capacity(&self, bytes: usize) -> Batch<'_> {
-        Batch::new(self, WriteBatch::with_capacity_bytes(bytes))
+        Batch::new(&self.db, WriteBatch::with_capacity_bytes(bytes))
     }
 
     /// Writes a batch atomically.
