@@ -7,7 +7,7 @@ use quarry_core::primitives::{BlockHash, Encode, Transaction};
 use super::{
     error::WireError,
     fields::{array32, check_count, check_limit, consensus},
-    limits::MAX_BLOCK_TRANSACTIONS,
+    limits::{MAX_BLOCK_TRANSACTIONS, MAX_BLOCK_TRANSACTIONS_REQUEST},
     proto,
 };
 
@@ -25,7 +25,7 @@ impl BlockTransactionsRequest {
         let request = Self { block, indexes };
         let is_ascending = request.indexes.is_sorted_by(|a, b| a < b);
         let count = request.indexes.len();
-        let fits = request.encode().len() <= super::Protocol::BlockTransactions.max_request();
+        let fits = request.encode().len() <= MAX_BLOCK_TRANSACTIONS_REQUEST;
         (is_ascending && (1..=MAX_BLOCK_TRANSACTIONS).contains(&count) && fits).then_some(request)
     }
 

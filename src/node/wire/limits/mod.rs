@@ -43,5 +43,7 @@ pub const MAX_ADDRESS_BYTES: usize = 128;
 /// Maximum length of a user agent in bytes.
 pub const MAX_AGENT: usize = 64;
 
+/// Maximum size of a block transactions request in bytes.
+pub(super) const MAX_BLOCK_TRANSACTIONS_REQUEST: usize = 64 << 10;
 /// Length of a serialized block header in bytes.
 pub(super) const HEADER_BYTES: usize = 80;

@@ -13,7 +13,10 @@ use super::{
     block_transactions::{self, BlockTransactionsRequest},
     error::WireError,
     fields::{array32, check_count, check_limit, consensus},
-    limits::{HEADER_BYTES, MAX_AGENT, MAX_BLOCK_BYTES, MAX_BLOCKS, MAX_HEADERS, MAX_LOCATOR},
+    limits::{
+        HEADER_BYTES, MAX_AGENT, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS_REQUEST, MAX_BLOCKS,
+        MAX_HEADERS, MAX_LOCATOR,
+    },
     mempool::{self, MempoolCursor, MempoolPage},
     proto,
 };
@@ -67,7 +70,7 @@ impl Protocol {
             Self::Status => 512,
             Self::Headers => 4 << 10,
             Self::Blocks => 12 << 10,
-            Self::BlockTransactions => 64 << 10,
+            Self::BlockTransactions => MAX_BLOCK_TRANSACTIONS_REQUEST,
             Self::Mempool | Self::Addresses => 64,
         }
     }
