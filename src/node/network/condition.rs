@@ -1,5 +1,5 @@
 //! Conditions: what keeps a node from working as usual, in the words that every command, page and
-//! log line uses. `service::diagnosis` decides which of them hold.
+//! log line uses. `diagnosis` decides which of them hold.
 
 use std::fmt::{self, Display};
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use quarry_core::util::format::duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::sync_progress::{SyncProgress, SyncStage};
+use super::sync::progress::{SyncProgress, SyncStage};
 use crate::chain::ChainReader;
 
 /// The free bytes below which the node could soon fail to write.

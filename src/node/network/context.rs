@@ -1,4 +1,4 @@
-//! The resources that all components share, and the effects by which they notify each other.
+//! The resources that all drivers share, and the effects by which they notify each other.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -11,24 +11,23 @@ use quarry_core::util::log;
 use quarry_core::util::{LogLimiter, millis};
 use tokio::task::JoinSet;
 
-use super::clock::Clock;
-use super::startup::Startup;
+use super::behaviour::Behaviour;
+use super::limits::UNTRUSTED_LOG_LINES;
+use super::peers::{Misbehavior, Peer, PeerTable};
+use super::relay::compact::ReconstructionId;
+use super::relay::gossip::Topics;
+use super::req_resp::{Envelope, HEADER_BYTES, Reply, ResponseMeter, Version};
+use super::sync::{Arrivals, PeerKey, Progress, RequestId, SyncEvent};
 use super::task_result::TaskResult;
+use super::timer::Clock;
+use super::{Config, Counters};
 use crate::chain::ChainHandle;
 use crate::mempool::MempoolHandle;
-use crate::network::behaviour::Behaviour;
-use crate::network::compact::ReconstructionId;
-use crate::network::limits::UNTRUSTED_LOG_LINES;
-use crate::network::peers::{Misbehavior, Peer, PeerTable};
-use crate::network::progress::{Progress, ResponseMeter};
-use crate::network::req_resp::{Envelope, HEADER_BYTES, Reply, Version};
-use crate::network::sync::{Arrivals, PeerKey, RequestId, SyncEvent};
-use crate::network::{Config, Counters};
 use crate::wire::{CompactBlock, HintedBlock, Protocol, Request, Response, Status};
 
 /// The purpose of an outbound request, which selects the component that gets its response.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Outgoing {
+pub(crate) enum Outgoing {
     Status,
     Sync(RequestId),
     /// Missing transactions of a compact block.
@@ -47,7 +46,7 @@ struct OpenRequest {
 /// A notification for another component. The event loop delivers effects in order, before it
 /// handles the next event.
 #[derive(Debug)]
-pub(super) enum Effect {
+pub(crate) enum Effect {
     /// Add to a peer's misbehavior score.
     Misbehaved(PeerId, Misbehavior),
     /// Disconnect a peer that is on another chain, for the given reason.
@@ -74,33 +73,44 @@ pub(super) enum Effect {
 }
 
 /// Identifies the chain that this node is on.
-pub(super) struct NetworkId {
-    pub(super) chain_id: ChainId,
+pub(crate) struct NetworkId {
+    pub(crate) chain_id: ChainId,
     genesis: BlockHash,
 }
 
 impl NetworkId {
     /// Whether a peer with this status is on the same chain.
-    pub(super) fn matches(&self, status: &Status) -> bool {
+    pub(crate) fn matches(&self, status: &Status) -> bool {
         status.chain_id == self.chain_id && status.genesis == self.genesis
     }
 }
 
+/// The state of the wait for peers after a start. It is dropped when the wait ends.
+#[derive(Debug, Default)]
+pub(crate) struct Startup {
+    /// Whether the node has configured peers, or is a replica of the Compose file.
+    pub(crate) is_joining: bool,
+    pub(crate) expects_peers: bool,
+    /// When a peer of the network to join last rejected us, and its address.
+    pub(crate) rejection: Option<(Duration, String)>,
+}
+
 /// The swarm, the connected peers and the node's other services, passed to each component call.
-pub(super) struct Context {
-    pub(super) config: Config,
-    pub(super) network: NetworkId,
-    pub(super) swarm: Swarm<Behaviour>,
-    pub(super) peers: PeerTable,
-    pub(super) chain: ChainHandle,
-    pub(super) mempool: MempoolHandle,
-    pub(super) tasks: JoinSet<TaskResult>,
-    pub(super) counters: Arc<Counters>,
+pub(crate) struct Context {
+    pub(crate) config: Config,
+    pub(crate) network: NetworkId,
+    pub(crate) topics: Topics,
+    pub(crate) swarm: Swarm<Behaviour>,
+    pub(crate) peers: PeerTable,
+    pub(crate) chain: ChainHandle,
+    pub(crate) mempool: MempoolHandle,
+    pub(crate) tasks: JoinSet<TaskResult>,
+    pub(crate) counters: Arc<Counters>,
     /// Why a configured peer last failed to connect. Cleared by any successful handshake.
-    pub(super) last_failure: Option<String>,
+    pub(crate) last_failure: Option<String>,
     /// The LAN node that last failed to connect, and why.
-    pub(super) lan_failure: Option<(PeerId, String)>,
-    pub(super) startup: Option<Startup>,
+    pub(crate) lan_failure: Option<(PeerId, String)>,
+    pub(crate) startup: Option<Startup>,
     /// Limits the log lines that any remote peer can trigger.
     log_limiter: LogLimiter,
     clock: Clock,
@@ -110,7 +120,7 @@ pub(super) struct Context {
 }
 
 impl Context {
-    pub(super) fn new(
+    pub(crate) fn new(
         config: Config,
         swarm: Swarm<Behaviour>,
         chain: ChainHandle,
@@ -124,6 +134,7 @@ impl Context {
         };
         Self {
             config,
+            topics: Topics::new(&network.chain_id),
             network,
             swarm,
             peers: PeerTable::default(),
@@ -142,55 +153,55 @@ impl Context {
     }
 
     /// The time since the network task started.
-    pub(super) fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.clock.now()
     }
 
     /// Whether there is a list of allowed peers.
-    pub(super) fn is_restricted(&self) -> bool {
+    pub(crate) fn is_restricted(&self) -> bool {
         self.swarm.behaviour().gate.is_restricted()
     }
 
     /// Whether `peer` is on the list of allowed peers, which exempts it from quotas and bans.
-    pub(super) fn is_allowed(&self, peer: &PeerId) -> bool {
+    pub(crate) fn is_allowed(&self, peer: &PeerId) -> bool {
         self.swarm.behaviour().gate.is_allowed(peer)
     }
 
     /// Whether we or the operator chose this peer, or it is on the LAN. Anyone can become one of the
     /// other peers, any number of times.
-    pub(super) fn is_trusted(&self, id: &PeerId) -> bool {
+    pub(crate) fn is_trusted(&self, id: &PeerId) -> bool {
         let is_chosen = |peer: &Peer| peer.manual || peer.is_outbound_or_local();
         self.peers.get(id).is_some_and(is_chosen) || self.is_allowed(id)
     }
 
     /// Whether the rate limit allows another log line that a remote peer has triggered.
-    pub(super) fn may_log(&mut self) -> bool {
+    pub(crate) fn may_log(&mut self) -> bool {
         self.log_limiter.allows(millis(self.clock.now()))
     }
 
-    pub(super) fn emit(&mut self, effect: Effect) {
+    pub(crate) fn emit(&mut self, effect: Effect) {
         self.effects.push_back(effect);
     }
 
-    pub(super) fn next_effect(&mut self) -> Option<Effect> {
+    pub(crate) fn next_effect(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 
-    pub(super) fn penalize(&mut self, peer: PeerId, misbehavior: Misbehavior) {
+    pub(crate) fn penalize(&mut self, peer: PeerId, misbehavior: Misbehavior) {
         self.emit(Effect::Misbehaved(peer, misbehavior));
     }
 
-    pub(super) fn notify_sync(&mut self, event: SyncEvent) {
+    pub(crate) fn notify_sync(&mut self, event: SyncEvent) {
         self.emit(Effect::Sync(Box::new(event)));
     }
 
     /// Sends a request to a connected peer.
-    pub(super) fn send_request(&mut self, peer: PeerId, request: Request, purpose: Outgoing) {
+    pub(crate) fn send_request(&mut self, peer: PeerId, request: Request, purpose: Outgoing) {
         self.send_versioned(peer, request, Version::V1, purpose);
     }
 
     /// Like [`Self::send_request`], in a given version of the request's protocol.
-    pub(super) fn send_versioned(
+    pub(crate) fn send_versioned(
         &mut self,
         peer: PeerId,
         request: Request,
@@ -217,13 +228,13 @@ impl Context {
     }
 
     /// Whether a request to a peer awaits its response.
-    pub(super) fn has_open_requests(&self) -> bool {
+    pub(crate) fn has_open_requests(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
     /// Returns the requests whose responses are arriving in time. Only those of trusted peers count,
     /// because a slow response keeps other peers from being tried.
-    pub(super) fn measure_responses(&mut self) -> (Vec<(Outgoing, Progress)>, Arrivals) {
+    pub(crate) fn measure_responses(&mut self) -> (Vec<(Outgoing, Progress)>, Arrivals) {
         let (now, mut outgoing) = (self.now(), std::mem::take(&mut self.outgoing));
         let (mut arriving, mut arrivals) = (Vec::new(), Arrivals::default());
         for open in outgoing
@@ -244,7 +255,7 @@ impl Context {
     }
 
     /// Removes a finished outbound request and returns its purpose.
-    pub(super) fn finish_request(
+    pub(crate) fn finish_request(
         &mut self,
         protocol: Protocol,
         version: Version,
@@ -254,7 +265,7 @@ impl Context {
     }
 
     /// Sends a response and charges its size to the peer's quota, unless it is unmetered.
-    pub(super) fn send_response(
+    pub(crate) fn send_response(
         &mut self,
         peer: PeerId,
         protocol: Protocol,
@@ -282,7 +293,7 @@ impl Context {
         }
     }
 
-    pub(super) fn own_status(&self) -> Status {
+    pub(crate) fn own_status(&self) -> Status {
         let tip = self.chain.reader().tip();
         Status {
             chain_id: self.network.chain_id,
@@ -295,13 +306,13 @@ impl Context {
     }
 
     /// Closes all connections to a peer. Cleanup happens on the resulting swarm events.
-    pub(super) fn disconnect(&mut self, id: PeerId) {
+    pub(crate) fn disconnect(&mut self, id: PeerId) {
         // An error only means that the peer is already disconnected.
         let _ = self.swarm.disconnect_peer_id(id);
     }
 
     /// Disconnects a peer to free its slot.
-    pub(super) fn evict(&mut self, id: PeerId) {
+    pub(crate) fn evict(&mut self, id: PeerId) {
         log::debug!(peer = %id, "evicting peer to free a slot");
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.evicted = true;
@@ -311,7 +322,7 @@ impl Context {
 }
 
 /// Payload size of a response built by a background task, excluding protobuf overhead.
-pub(super) fn response_bytes(reply: &Reply) -> usize {
+pub(crate) fn response_bytes(reply: &Reply) -> usize {
     let response = match reply {
         Reply::Message(response) => response,
         Reply::HintedBlocks(hinted) => return hinted.blocks.iter().map(HintedBlock::size).sum(),

@@ -9,16 +9,15 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::condition::Condition;
 use super::controls::{AllowedPeer, ControlError, Controls, LinkRule, check_length};
-use super::discovery::Route;
+use super::discovery::{Invitation, Route};
 use super::error::AddressError;
 use super::info::{
     AddedPeer, BanInfo, Counters, Diagnosis, KnownPeer, NetworkStatus, PeerDetails, PeerInfo,
 };
-use super::invitation::Invitation;
 use super::limits::UPNP_TIMEOUT;
 use super::peers::BanTarget;
 use super::sync::PeerChains;
-use super::sync_progress::SyncProgress;
+use super::sync::progress::SyncProgress;
 use super::transport::{Bandwidth, ByteCounts, Shaper};
 use crate::chain::ChainReader;
 
@@ -311,5 +310,13 @@ impl NetworkHandle {
     /// Subscribes to the network status.
     pub fn status(&self) -> watch::Receiver<NetworkStatus> {
         self.status.clone()
+    }
+}
+
+impl SyncProgress {
+    /// The progress of a chain that may have no network.
+    pub(crate) fn with(network: Option<&NetworkHandle>, reader: &ChainReader) -> Self {
+        let offline = || Self::of(reader, PeerChains::default(), Work::ZERO);
+        network.map_or_else(offline, |it| it.sync_progress(reader))
     }
 }

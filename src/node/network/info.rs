@@ -119,6 +119,8 @@ pub(crate) struct Counters {
     pub(crate) poll_discoveries: AtomicU64,
     /// Additions to a peer's misbehavior score.
     pub(crate) penalties: AtomicU64,
+    /// Peers that were disconnected because they had stopped delivering gossip.
+    pub(crate) silent_links: AtomicU64,
 }
 
 /// A peer in the address book.

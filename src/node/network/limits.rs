@@ -183,6 +183,18 @@ pub(super) fn old_blocks_quota() -> TokenBucket {
 /// Period of [`addresses_quota`].
 pub(super) const ADDRESSES_PERIOD: Duration = Duration::from_secs(15);
 
+/// The lowest rate at which a transfer keeps its deadline ahead: each byte earns its sending time.
+pub(super) struct MinRate {
+    pub(super) kbit_per_second: u32,
+}
+
+impl MinRate {
+    pub(super) fn earned_by(&self, bytes: usize) -> Duration {
+        let one_byte = Duration::from_millis(8) / self.kbit_per_second;
+        one_byte.saturating_mul(u32::try_from(bytes).unwrap_or(u32::MAX))
+    }
+}
+
 /// Time without a response after which a request counts as stalled, and other peers are tried too.
 /// A longer one lets a peer that withholds a block delay it for longer.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(2);

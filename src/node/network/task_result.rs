@@ -9,38 +9,25 @@ use libp2p::gossipsub::{MessageAcceptance, MessageId};
 use libp2p::request_response::ResponseChannel;
 use quarry_core::primitives::{Block, BlockHash, Transaction};
 
-use super::uploads::Upload;
-use crate::network::compact::ReconstructionId;
-use crate::network::gossip::{Form, Publication};
-use crate::network::peers::{Misbehavior, TargetId};
-use crate::network::req_resp::{Reply, Ticket};
-use crate::network::sync::{
-    BlockValidationResult, BlocksResponse, ChainSnapshot, HeadersPresync, HeadersValidationResult,
-    PeerKey, PeerStatus, RequestFailure, RequestId,
+use super::peers::{Misbehavior, TargetId};
+use super::relay::compact::ReconstructionId;
+use super::relay::gossip::{Announcement, Form};
+use super::req_resp::{Reply, Ticket, Upload};
+use super::sync::{
+    BlockValidationResult, BlocksResponse, ChainSnapshot, PeerStatus, RequestFailure, RequestId,
+    SyncEvent,
 };
 use crate::wire::{BlockGossip, MempoolCursor, Protocol};
 
 /// The result of a background task.
 #[derive(Debug)]
-pub(super) enum TaskResult {
+pub(crate) enum TaskResult {
     /// A new chain snapshot.
     Snapshot(ChainSnapshot),
-    /// Headers downloaded by sync were validated.
-    HeadersValidated {
-        peer: PeerKey,
-        result: HeadersValidationResult,
-        presync: Option<Box<HeadersPresync>>,
-        /// The chain that the headers prove the peer to have.
-        has: Option<PeerStatus>,
-        snapshot: ChainSnapshot,
-    },
+    /// Headers or blocks that sync has downloaded were validated.
+    Validated(SyncEvent),
     /// The response to a blocks request was decoded.
     BlocksDecoded(RequestId, Result<BlocksResponse, RequestFailure>),
-    /// Blocks downloaded by sync were validated.
-    BlocksValidated {
-        results: Vec<(BlockHash, BlockValidationResult)>,
-        snapshot: ChainSnapshot,
-    },
     /// The response to an inbound request was built.
     ResponseBuilt {
         peer: PeerId,
@@ -87,7 +74,7 @@ pub(super) enum TaskResult {
         block: Option<Arc<Block>>,
     },
     /// The announcement of a large block was encoded.
-    Announcement(Publication),
+    Announcement(Announcement),
     /// A gossiped transaction batch was validated.
     BatchValidated {
         source: PeerId,
@@ -113,7 +100,7 @@ pub(super) enum TaskResult {
         addresses: io::Result<Vec<SocketAddr>>,
     },
     /// The free disk space was measured.
-    DiskChecked(Option<(u64, Option<crate::network::Condition>)>),
+    DiskChecked(Option<(u64, Option<super::Condition>)>),
     /// The peers file was written.
     PeersFileSaved(io::Result<()>),
     /// The chain has stopped or failed.
@@ -122,7 +109,7 @@ pub(super) enum TaskResult {
 
 /// The validation result reported to gossipsub, once per message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Relay {
+pub(crate) enum Relay {
     /// Forward the message.
     Accept,
     /// Drop the message without a penalty.
@@ -143,7 +130,7 @@ impl From<Relay> for MessageAcceptance {
 
 /// The result of the relay checks on a block announcement.
 #[derive(Debug)]
-pub(super) enum AnnouncementResult {
+pub(crate) enum AnnouncementResult {
     /// A block that we lack: relay and process it.
     NewBlock(BlockGossip),
     /// A block that we already have: relay it.
@@ -162,7 +149,7 @@ pub(super) enum AnnouncementResult {
 
 impl AnnouncementResult {
     /// The result to report to gossipsub.
-    pub(super) fn relay(&self) -> Relay {
+    pub(crate) fn relay(&self) -> Relay {
         match self {
             Self::NewBlock(_) | Self::Known(..) => Relay::Accept,
             Self::UnknownParent { .. } | Self::Stale | Self::Future | Self::OurFault => {
@@ -175,18 +162,18 @@ impl AnnouncementResult {
 
 /// The result of validating a transaction batch.
 #[derive(Debug)]
-pub(super) struct BatchResult {
-    pub(super) relay: Relay,
-    pub(super) misbehavior: Option<Misbehavior>,
+pub(crate) struct BatchResult {
+    pub(crate) relay: Relay,
+    pub(crate) misbehavior: Option<Misbehavior>,
     /// Whether a transaction was rejected only until a later block, which it may have overtaken.
-    pub(super) is_early: bool,
+    pub(crate) is_early: bool,
     /// The transactions that were added to the mempool.
-    pub(super) new: Vec<Arc<Transaction>>,
+    pub(crate) new: Vec<Arc<Transaction>>,
 }
 
 impl BatchResult {
     /// The new transactions that we must announce ourselves: none if the batch was relayed.
-    pub(super) fn left_to_announce(self, is_relayed: bool) -> Vec<Arc<Transaction>> {
+    pub(crate) fn left_to_announce(self, is_relayed: bool) -> Vec<Arc<Transaction>> {
         if is_relayed { Vec::new() } else { self.new }
     }
 }

@@ -6,32 +6,32 @@ use quarry_core::util::millis;
 
 /// Measures the time since the network task started.
 #[derive(Debug)]
-pub(super) struct Clock {
+pub(crate) struct Clock {
     started: Instant,
 }
 
 impl Clock {
-    pub(super) fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Self {
             started: Instant::now(),
         }
     }
 
     /// The time since startup, in whole milliseconds like the public APIs of sync and scoring.
-    pub(super) fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         Duration::from_millis(millis(self.started.elapsed()))
     }
 }
 
 /// Fires at most once per period, starting immediately.
 #[derive(Debug)]
-pub(super) struct Timer {
+pub(crate) struct Timer {
     period: Duration,
     due: Duration,
 }
 
 impl Timer {
-    pub(super) const fn new(period: Duration) -> Self {
+    pub(crate) const fn new(period: Duration) -> Self {
         Self {
             period,
             due: Duration::ZERO,
@@ -39,7 +39,7 @@ impl Timer {
     }
 
     /// Returns whether the timer is due, and if so starts the next period.
-    pub(super) fn fire(&mut self, now: Duration) -> bool {
+    pub(crate) fn fire(&mut self, now: Duration) -> bool {
         let is_due = now >= self.due;
         if is_due {
             self.due = now + self.period;
@@ -48,12 +48,12 @@ impl Timer {
     }
 
     /// The time until the timer is due.
-    pub(super) const fn remaining(&self, now: Duration) -> Duration {
+    pub(crate) const fn remaining(&self, now: Duration) -> Duration {
         self.due.saturating_sub(now)
     }
 
     /// Makes the timer due no later than `deadline`.
-    pub(super) fn advance_to(&mut self, deadline: Duration) {
+    pub(crate) fn advance_to(&mut self, deadline: Duration) {
         self.due = self.due.min(deadline);
     }
 }

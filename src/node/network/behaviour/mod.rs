@@ -14,7 +14,6 @@ use libp2p::{PeerId, StreamProtocol, Swarm, SwarmBuilder, identify, mdns, ping};
 use quarry_core::primitives::ChainId;
 
 use super::discovery::{DuplicateIdDetector, Kademlia, MdnsIpv4, MdnsIpv6, Upnp};
-use super::gossip::{self, MeshSize, NoIpTracking, Topics};
 use super::limits::{
     DIAL_TIMEOUT, EVENT_BUFFER, IDLE_TIMEOUT, MDNS_QUERY, MDNS_TTL, PING, YAMUX_STREAMS,
     max_request_time, max_streams,
@@ -23,6 +22,7 @@ use super::peers::ConnectionGate;
 use super::req_resp::{Codec, Version, info};
 use super::transport::{self, Bandwidth, NetworkKey, Shaper};
 use super::{Config, NetworkError};
+use crate::network::relay::gossip::{self, MeshSize, NoIpTracking, Topics};
 use crate::wire::Protocol;
 
 /// All protocols of the node.

@@ -12,8 +12,8 @@ use quarry_core::primitives::{BlockHash, ChainId};
 
 use super::{Behaviour, BehaviourEvent, build};
 use crate::network::Config;
-use crate::network::gossip::MeshSize;
 use crate::network::limits::max_streams;
+use crate::network::relay::gossip::MeshSize;
 use crate::network::req_resp::{Envelope, Version};
 use crate::network::testing::listen;
 use crate::network::transport::{Bandwidth, Shaper};

@@ -9,9 +9,9 @@ use std::time::Duration;
 use libp2p::{PeerId, identify};
 use quarry_core::util::format;
 
-use super::context::Context;
 use crate::chain::ChainReader;
 use crate::network::Condition;
+use crate::network::context::Context;
 use crate::network::discovery::ip_of;
 use crate::network::req_resp::info;
 
@@ -29,10 +29,10 @@ struct PeerClock {
 
 /// The clocks of the connected peers that can report theirs.
 #[derive(Default)]
-pub(super) struct PeerClocks(HashMap<PeerId, PeerClock>);
+pub(crate) struct PeerClocks(HashMap<PeerId, PeerClock>);
 
 impl PeerClocks {
-    pub(super) fn on_identify(&mut self, now: Duration, id: PeerId, message: &identify::Info) {
+    pub(crate) fn on_identify(&mut self, now: Duration, id: PeerId, message: &identify::Info) {
         if message.protocols.contains(&info::PROTOCOL) {
             self.0.entry(id).or_insert(PeerClock {
                 next_request: now + REQUEST_DELAY,
@@ -41,7 +41,7 @@ impl PeerClocks {
         }
     }
 
-    pub(super) fn request_due(&mut self, ctx: &mut Context, now: Duration) {
+    pub(crate) fn request_due(&mut self, ctx: &mut Context, now: Duration) {
         self.0.retain(|id, _| ctx.peers.contains(id));
         let tip = ctx.chain.reader().tip().hash;
         for (id, clock) in &mut self.0 {
@@ -56,7 +56,7 @@ impl PeerClocks {
         }
     }
 
-    pub(super) fn on_time(&mut self, ctx: &Context, id: &PeerId, time: u64) {
+    pub(crate) fn on_time(&mut self, ctx: &Context, id: &PeerId, time: u64) {
         // A smaller difference could be the response's time in transit.
         let drift = u64::from(ctx.chain.reader().spec().max_future_drift);
         let limit = drift.max(info::TIMEOUT.as_secs());
@@ -67,7 +67,7 @@ impl PeerClocks {
     }
 
     /// Untrusted peers raise the warning only if every peer's clock differs.
-    pub(super) fn condition(&self, ctx: &Context) -> Option<Condition> {
+    pub(crate) fn condition(&self, ctx: &Context) -> Option<Condition> {
         let differing = self
             .0
             .iter()
@@ -99,7 +99,7 @@ impl PeerClocks {
 }
 
 /// Warns if our own chain is dated in the future, as after mining with a clock that was ahead.
-pub(super) fn future_tip(reader: &ChainReader, now: u64, flags: &str) -> Option<Condition> {
+pub(crate) fn future_tip(reader: &ChainReader, now: u64, flags: &str) -> Option<Condition> {
     let limit = now.saturating_add(reader.spec().max_future_drift.into());
     let is_future = |time: u32| u64::from(time) > limit;
     let tip = reader.tip();

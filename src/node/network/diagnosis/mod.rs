@@ -1,4 +1,11 @@
 //! Decides the node's conditions, and logs the start and the end of each.
+//!
+//! `clocks`, `clock_watch` and `other_networks` collect evidence. `reporter` publishes the status.
+
+mod clock_watch;
+mod clocks;
+mod other_networks;
+pub(super) mod reporter;
 
 use std::time::Duration;
 
@@ -10,20 +17,20 @@ use quarry_core::primitives::Work;
 use quarry_core::util::log;
 use tokio::sync::watch;
 
-use super::clock::Timer;
-use super::clocks::{PeerClocks, future_tip};
-use super::context::Context;
-use super::discovery::Discovery;
-use super::other_networks::OtherNetworks;
-use super::port_mapping::PortMapping;
-use super::sync::SyncDriver;
-use super::task_result::TaskResult;
-use crate::network::clock_watch::ClockWatch;
+use crate::network::context::Context;
+use crate::network::discovery::driver::Discovery;
+use crate::network::discovery::driver::PortMapping;
 use crate::network::discovery::{MulticastCheck, ip_of, is_dialable};
 use crate::network::peers::{Dialer, Peer};
 use crate::network::req_resp::info::Info;
+use crate::network::sync::driver::SyncDriver;
 use crate::network::sync::{IBD_THRESHOLD, Obstacle, PeerChains};
+use crate::network::task_result::TaskResult;
+use crate::network::timer::Timer;
 use crate::network::{Condition, Diagnosis};
+use clock_watch::ClockWatch;
+use clocks::{PeerClocks, future_tip};
+use other_networks::OtherNetworks;
 
 /// Interval between checks of this machine's clock and disks.
 const MACHINE_INTERVAL: Duration = Duration::from_secs(5);
@@ -31,12 +38,12 @@ const MACHINE_INTERVAL: Duration = Duration::from_secs(5);
 const LISTEN_DELAY: Duration = Duration::from_secs(2);
 
 /// Owns the published [`Diagnosis`].
-pub(super) struct Diagnoser {
-    pub(super) other_networks: OtherNetworks,
-    pub(super) clocks: PeerClocks,
-    pub(super) port_mapping: PortMapping,
-    pub(super) multicast: MulticastCheck,
-    pub(super) low_disk_space: Option<Condition>,
+pub(crate) struct Diagnoser {
+    pub(crate) other_networks: OtherNetworks,
+    pub(crate) clocks: PeerClocks,
+    pub(crate) port_mapping: PortMapping,
+    pub(crate) multicast: MulticastCheck,
+    pub(crate) low_disk_space: Option<Condition>,
     clock_watch: ClockWatch,
     machine_timer: Timer,
     /// The current download, if that replaces many of our blocks.
@@ -45,7 +52,7 @@ pub(super) struct Diagnoser {
 }
 
 impl Diagnoser {
-    pub(super) fn new(published: watch::Sender<Diagnosis>) -> Self {
+    pub(crate) fn new(published: watch::Sender<Diagnosis>) -> Self {
         Self {
             other_networks: OtherNetworks::default(),
             clocks: PeerClocks::default(),
@@ -60,7 +67,7 @@ impl Diagnoser {
     }
 
     /// Records the fork point of a download at its start, while the operator can still act.
-    pub(super) fn on_chains(&mut self, ctx: &Context, chains: PeerChains) {
+    pub(crate) fn on_chains(&mut self, ctx: &Context, chains: PeerChains) {
         let chain = chains.download.or(chains.claim);
         let Some(chain) =
             chain.filter(|it| it.replaced > IBD_THRESHOLD && self.deep_reorg.is_none())
@@ -85,7 +92,7 @@ impl Diagnoser {
     }
 
     /// Handles a message of the `info` protocol.
-    pub(super) fn on_info(&mut self, ctx: &mut Context, id: PeerId, message: Message<(), Info>) {
+    pub(crate) fn on_info(&mut self, ctx: &mut Context, id: PeerId, message: Message<(), Info>) {
         match message {
             Message::Response { response, .. } => {
                 self.clocks.on_time(ctx, &id, response.time);
@@ -107,7 +114,7 @@ impl Diagnoser {
         }
     }
 
-    pub(super) fn update(
+    pub(crate) fn update(
         &mut self,
         ctx: &mut Context,
         dialer: &Dialer,

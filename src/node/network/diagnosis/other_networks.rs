@@ -11,7 +11,7 @@ use itertools::Itertools;
 use libp2p::{Multiaddr, PeerId, identify};
 use quarry_core::consensus::ChainSpec;
 
-use super::context::Context;
+use crate::network::context::Context;
 use crate::network::discovery::{ip_of, is_quic, socket_text, with_listen_port};
 use crate::network::limits::INCOMPATIBLE_PEER_TIMEOUT;
 use crate::network::peers::Dialer;
@@ -41,11 +41,11 @@ struct Node {
 }
 
 #[derive(Default)]
-pub(super) struct OtherNetworks(VecDeque<Node>);
+pub(crate) struct OtherNetworks(VecDeque<Node>);
 
 impl OtherNetworks {
     /// Handles the identify message of a peer whose protocols belong to the network `net`.
-    pub(super) fn on_identify(
+    pub(crate) fn on_identify(
         &mut self,
         ctx: &mut Context,
         dialer: &mut Dialer,
@@ -97,7 +97,7 @@ impl OtherNetworks {
         });
     }
 
-    pub(super) fn on_spec(&mut self, id: &PeerId, spec: ChainSpec) {
+    pub(crate) fn on_spec(&mut self, id: &PeerId, spec: ChainSpec) {
         if let Some(node) = self.0.iter_mut().find(|node| node.id == *id)
             && node.net == spec.chain_id().short()
         {
@@ -107,7 +107,7 @@ impl OtherNetworks {
 
     /// Ends the connections that have served their purpose, and forgets the nodes that have left
     /// or have joined this network.
-    pub(super) fn maintain(&mut self, ctx: &mut Context, now: Duration) {
+    pub(crate) fn maintain(&mut self, ctx: &mut Context, now: Duration) {
         self.0.retain_mut(|node| {
             if let Some(peer) = ctx.peers.get_mut(&node.id)
                 && peer.has_our_spec
@@ -126,7 +126,7 @@ impl OtherNetworks {
     }
 
     /// One condition for each network. Untrusted nodes count only while this node `is_alone`.
-    pub(super) fn conditions(&self, ctx: &Context, is_alone: bool) -> Vec<Condition> {
+    pub(crate) fn conditions(&self, ctx: &Context, is_alone: bool) -> Vec<Condition> {
         let up = ctx.config.installation.up_command.as_deref();
         let is_awaited = |node: &Node| node.spec.is_none() && ctx.peers.contains(&node.id);
         self.0

@@ -1,36 +1,37 @@
 //! Reports the network status and peer details to handles.
 
+use std::sync::atomic::Ordering;
+
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use quarry_core::util::{log, millis};
 use tokio::sync::watch;
 
-use super::bans::BanManager;
-use super::context::Context;
-use super::discovery::Discovery;
-use super::gossip::GossipRelay;
-use super::sync::SyncDriver;
+use crate::network::context::Context;
+use crate::network::discovery::driver::Discovery;
 use crate::network::discovery::peer_id_of;
+use crate::network::peers::driver::bans::BanManager;
 use crate::network::sync::PeerChains;
+use crate::network::sync::driver::SyncDriver;
 use crate::network::transport::Bandwidth;
 use crate::network::{NetworkMetrics, NetworkStatus, PeerDetails, PeerInfo, SyncProgress};
 
 /// Logs the progress of a sync, if one is running.
-pub(super) fn log_sync(progress: SyncProgress) {
+pub(crate) fn log_sync(progress: SyncProgress) {
     if progress.is_syncing() {
         log::info!("{progress}");
     }
 }
 
 /// Owns the status channel and the bandwidth counters.
-pub(super) struct Reporter {
+pub(crate) struct Reporter {
     status: watch::Sender<NetworkStatus>,
     peer_chains: watch::Sender<PeerChains>,
     bandwidth: Bandwidth,
 }
 
 impl Reporter {
-    pub(super) fn new(
+    pub(crate) fn new(
         status: watch::Sender<NetworkStatus>,
         peer_chains: watch::Sender<PeerChains>,
         bandwidth: Bandwidth,
@@ -42,12 +43,12 @@ impl Reporter {
         }
     }
 
-    pub(super) fn received_bytes(&self) -> u64 {
+    pub(crate) fn received_bytes(&self) -> u64 {
         self.bandwidth.total().received
     }
 
     /// Passes each peer's byte counters to its activity record.
-    pub(super) fn sample_activity(&self, ctx: &mut Context) {
+    pub(crate) fn sample_activity(&self, ctx: &mut Context) {
         let now = ctx.now();
         for (id, peer) in ctx.peers.iter_mut() {
             peer.activity.sample(now, self.bandwidth.of(id));
@@ -55,13 +56,7 @@ impl Reporter {
     }
 
     /// Publishes the current status, and notifies subscribers if it has changed.
-    pub(super) fn publish(
-        &self,
-        ctx: &Context,
-        discovery: &Discovery,
-        sync: &SyncDriver,
-        gossip: &GossipRelay,
-    ) {
+    pub(crate) fn publish(&self, ctx: &Context, discovery: &Discovery, sync: &SyncDriver) {
         let chains = sync.chains(ctx);
         let have_chains_changed = self.peer_chains.send_replace(chains) != chains;
         let (peers, inbound) = ctx.peers.counts();
@@ -79,7 +74,7 @@ impl Reporter {
             sync: sync.machine.state(),
             listening,
             external,
-            metrics: self.metrics(ctx, discovery, gossip),
+            metrics: self.metrics(ctx, discovery),
         };
         self.status.send_if_modified(|current| {
             // A change in the metrics alone does not wake subscribers.
@@ -90,19 +85,14 @@ impl Reporter {
         });
     }
 
-    fn metrics(
-        &self,
-        ctx: &Context,
-        discovery: &Discovery,
-        gossip: &GossipRelay,
-    ) -> NetworkMetrics {
+    fn metrics(&self, ctx: &Context, discovery: &Discovery) -> NetworkMetrics {
         let gossipsub = &ctx.swarm.behaviour().gossip;
         NetworkMetrics {
-            mesh_blocks: gossipsub.mesh_peers(&gossip.topics.blocks.hash()).count(),
+            mesh_blocks: gossipsub.mesh_peers(&ctx.topics.blocks.hash()).count(),
             mesh_transactions: gossipsub
-                .mesh_peers(&gossip.topics.transactions.hash())
+                .mesh_peers(&ctx.topics.transactions.hash())
                 .count(),
-            silent_links: gossip.silent_links,
+            silent_links: ctx.counters.silent_links.load(Ordering::Relaxed),
             bans: discovery.store.bans(ctx.chain.now()).len(),
             addresses: discovery.store.address_book().len(),
             bytes: self.bandwidth.total(),
@@ -110,7 +100,7 @@ impl Reporter {
     }
 
     /// Describes each peer that has completed the handshake.
-    pub(super) fn peer_details(
+    pub(crate) fn peer_details(
         &self,
         ctx: &Context,
         bans: &BanManager,

@@ -9,25 +9,25 @@ use quarry_core::os::interfaces::own_addresses;
 use quarry_core::primitives::ChainId;
 use quarry_core::util::input;
 
-use super::discovery::{Route, ip_of, is_quic, socket_address, strip_peer_id};
+use super::multiaddr::{Route, ip_of, is_quic, socket_address, strip_peer_id};
 
 /// A network's chain ID, and the address of one of its nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub struct Invitation {
     pub chain_id: ChainId,
-    pub(super) route: Route,
+    pub(crate) route: Route,
 }
 
 impl Invitation {
     /// The peer ID is left out, because the chain ID alone authenticates the chain spec.
-    pub(super) fn new(chain_id: ChainId, address: &Multiaddr) -> Option<Self> {
+    pub(crate) fn new(chain_id: ChainId, address: &Multiaddr) -> Option<Self> {
         let route = Route::from_multiaddr(&strip_peer_id(address)).ok()?;
         Some(Self { chain_id, route })
     }
 
     /// The invitation to this node, with the TCP address that the most machines can reach.
-    pub(super) fn to_this_node(
+    pub(crate) fn to_this_node(
         chain_id: ChainId,
         external: &[String],
         listen: &[SocketAddr],

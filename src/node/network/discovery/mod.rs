@@ -1,15 +1,14 @@
-//! Peer addresses and their discovery.
+//! Discovery: how this node learns the addresses of peers, and its own.
 //!
-//! - `multiaddr`: address parsing and classification.
-//! - `address_book`, `peers_file`: known peers, and their storage in `peers.json`.
-//! - `kademlia`: discovery in large networks.
-//! - `observed`, `own_addresses`: this node's external addresses.
-//! - `multicast`: detection of an interface on which mDNS cannot work.
-//! - `mdns_ipv6`, `upnp`: mDNS and UPnP on a machine with many interfaces.
-//! - `duplicate_id`: detection of a LAN node with our peer ID.
+//! Addresses come from the flags, from mDNS on the LAN, from peers and from `kademlia`. `multiaddr`
+//! parses them, and the `address_book` keeps them. The `driver` collects them, dials them, and saves
+//! them in `peers.json`. `own_addresses` has this node's addresses: configured, `observed` by peers,
+//! or mapped by `upnp`. An `invitation` names a network and a node that serves its chain spec.
 
 mod address_book;
+pub(super) mod driver;
 mod duplicate_id;
+mod invitation;
 mod kademlia;
 mod mdns_ipv4;
 mod mdns_ipv6;
@@ -17,12 +16,13 @@ mod multiaddr;
 mod multicast;
 mod observed;
 mod own_addresses;
-mod peers_file;
 mod upnp;
 mod without_streams;
 
 pub(super) use address_book::{AddressBook, NetGroup, Scope, SharedAddress, advertisable};
+pub(super) use driver::peers_file::{PEERS_FILE, PeerStore};
 pub(super) use duplicate_id::DuplicateIdDetector;
+pub use invitation::Invitation;
 pub(super) use kademlia::{DiscoveredPeer, Kademlia, protocol_id as kademlia_protocol_id};
 pub(super) use mdns_ipv4::MdnsIpv4;
 pub(super) use mdns_ipv6::MdnsIpv6;
@@ -33,8 +33,4 @@ pub(super) use multiaddr::{
 pub(super) use multicast::{MulticastCheck, is_container, is_from_lan};
 pub(super) use observed::Confirmed;
 pub(super) use own_addresses::OwnAddresses;
-pub(super) use peers_file::PEERS_FILE;
-pub(super) use peers_file::PeerStore;
-pub(crate) use peers_file::may_have_had_peers;
-pub use peers_file::{check_peers_file, has_had_peers};
 pub(super) use upnp::Upnp;

@@ -9,10 +9,14 @@ use libp2p::PeerId;
 use libp2p::swarm::ConnectionId;
 
 use super::Slots;
-use super::connection_gate::Denied;
 use crate::network::limits::{
     INBOUND_OVERFLOW, MAX_OUTBOUND, MAX_PENDING_INBOUND, MAX_PENDING_OUTBOUND, MAX_PER_PEER,
 };
+
+/// The reason for denying a connection.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Denied(pub(super) &'static str);
 
 /// The direction of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

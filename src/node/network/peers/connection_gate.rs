@@ -19,7 +19,7 @@ use libp2p::swarm::{
 };
 use libp2p::{Multiaddr, PeerId};
 
-use super::connection_counts::{ConnectionCounts, Direction};
+use super::connection_counts::{ConnectionCounts, Denied, Direction};
 use super::{BanTarget, Slots, Subnet};
 use crate::chain::{Clock, system_clock};
 use crate::network::discovery::{ip_of, is_local};
@@ -28,11 +28,6 @@ use crate::network::transport::Handshakes;
 
 /// Maximum number of blocked peers, and of blocked subnets. The earliest to expire is evicted.
 const MAX_BLOCKED: usize = 1_000;
-
-/// The reason for denying a connection.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(super) struct Denied(pub(super) &'static str);
 
 /// The Unix time by which blocks expire.
 struct BanClock(Clock);

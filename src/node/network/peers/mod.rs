@@ -1,17 +1,16 @@
-//! Peer management.
+//! Peer management: which peers to have, and when to close or ban them.
 //!
-//! - `table`: state of connected peers.
-//! - `dialer`, `stale_tip`: which peers to dial, and when.
-//! - `slots`, `eviction`: how many connections to keep, and which to close.
-//! - `connection_gate`, `connection_counts`: enforcement of bans and connection limits.
-//! - `score`, `bans`: misbehavior scores and the ban list.
-//! - `identity`: our libp2p key.
+//! `dialer` and `stale_tip` decide whom to dial. `connection_gate` admits a connection within the
+//! limits of `slots` and `connection_counts`, and `eviction` makes room. The peer enters the `table`
+//! and sends its tip in `driver::status_exchange`, which passes it to sync. `score` prices each kind
+//! of misbehavior and decides on a ban, which `driver::bans` carries out and `bans` remembers.
 
 mod activity;
 mod bans;
 mod connection_counts;
 mod connection_gate;
 mod dialer;
+pub(super) mod driver;
 mod eviction;
 mod finder;
 mod identity;

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use quarry_core::util::TokenBucket;
 
-use super::PeerKey;
 use crate::network::limits::mempool_quota;
+use crate::network::sync::PeerKey;
 use crate::wire::MempoolCursor;
 
 /// Peers whose mempools are downloaded per [`PERIOD`]. More would mostly return duplicates.

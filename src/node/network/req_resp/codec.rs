@@ -11,8 +11,8 @@ use libp2p::{StreamProtocol, request_response};
 
 use super::deadline::Deadline;
 use super::message::{Envelope, Received, Reply, Version};
+use super::meter::ReceivedBytes;
 use crate::network::limits::request_timeout;
-use crate::network::progress::ReceivedBytes;
 use crate::wire::{Protocol, Request, Response, WireError};
 
 /// Growth increment of the read buffer, in bytes.

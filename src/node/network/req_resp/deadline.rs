@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-/// Sending time of one byte at the lowest rate at which a transfer goes on: 4 kbit/s, so that two
-/// transfers can share the slowest shaped link. A lower rate would let a peer hold memory longer.
-const SLOWEST_BYTE: Duration = Duration::from_millis(2);
+use crate::network::limits::MinRate;
+
+/// Two transfers can share the slowest shaped link. A lower rate would let a peer hold memory longer.
+const SLOWEST_TRANSFER: MinRate = MinRate { kbit_per_second: 4 };
 /// How far transferred bytes can extend a deadline.
 const MAX_CREDIT: Duration = Duration::from_secs(30);
 
@@ -29,8 +30,7 @@ impl Deadline {
         step: impl Future<Output = io::Result<usize>>,
     ) -> io::Result<usize> {
         let bytes = timeout_at(self.0, step).await??;
-        let earned = SLOWEST_BYTE.saturating_mul(u32::try_from(bytes).unwrap_or(u32::MAX));
-        self.0 = (self.0 + earned).min(Instant::now() + MAX_CREDIT);
+        self.0 = (self.0 + SLOWEST_TRANSFER.earned_by(bytes)).min(Instant::now() + MAX_CREDIT);
         Ok(bytes)
     }
 }

@@ -9,24 +9,25 @@ use libp2p::request_response::{InboundRequestId, ResponseChannel};
 use quarry_core::primitives::Block;
 use quarry_core::util::log;
 
-use super::context::{Context, response_bytes};
-use super::task_result::TaskResult;
 use super::uploads::{Upload, UploadBudget};
-use super::{block_responses, mempool_sync, validation};
 use crate::chain::ChainReader;
 use crate::network::NetworkError;
-use crate::network::compact::{CompactBlocks, pick};
+use crate::network::context::{Context, response_bytes};
 use crate::network::discovery::NetGroup;
 use crate::network::limits::{
     MAX_DEFERRAL, MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost,
 };
 use crate::network::peers::{Misbehavior, Peer};
+use crate::network::relay::compact::{CompactBlocks, pick};
+use crate::network::relay::driver::mempool_sync;
 use crate::network::req_resp::{
     BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Reply, Ticket,
 };
 use crate::network::sync::PeerKey;
-use crate::wire::limits::MAX_BLOCK_BYTES;
-use crate::wire::{BlockTransactionsRequest, Protocol, Request, Response};
+use crate::network::sync::driver::block_responses;
+use crate::network::task_result::TaskResult;
+use crate::wire::limits::{MAX_BLOCK_BYTES, MAX_HEADERS};
+use crate::wire::{BlockTransactionsRequest, HeadersRequest, Protocol, Request, Response};
 
 /// Consecutive rate-limited requests that count as misbehavior. Honest nodes stay within 80% of the
 /// quotas.
@@ -35,19 +36,19 @@ const MAX_RATE_LIMITED: u32 = 50;
 /// Owns the inbound requests that need the chain or the mempool, and builds their responses in
 /// background tasks.
 #[derive(Default)]
-pub(super) struct RequestServer {
+pub(crate) struct RequestServer {
     requests: InboundRequests,
-    pub(super) uploads: UploadBudget,
+    pub(crate) uploads: UploadBudget,
 }
 
 impl RequestServer {
     /// Whether a request of a peer awaits its response.
-    pub(super) fn has_open_requests(&self) -> bool {
+    pub(crate) fn has_open_requests(&self) -> bool {
         !self.requests.is_empty()
     }
 
     /// Starts serving an admitted request.
-    pub(super) fn serve(
+    pub(crate) fn serve(
         &mut self,
         ctx: &mut Context,
         compact: &CompactBlocks,
@@ -78,7 +79,7 @@ impl RequestServer {
     /// Resumes the deferred requests whose block's reconstruction has succeeded or failed. Responds
     /// to those that have waited too long as rate-limited, so that the peer can choose between
     /// requesting again and another source.
-    pub(super) fn serve_deferred(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
+    pub(crate) fn serve_deferred(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
         let now = ctx.now();
         let is_ready = |one: &DeferredRequest| !compact.is_reconstructing(&one.request.block());
         let is_due = |one: &DeferredRequest| is_ready(one) || one.until <= now;
@@ -122,7 +123,7 @@ impl RequestServer {
     }
 
     /// Starts building all responses that fit the budget.
-    pub(super) fn serve_next(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
+    pub(crate) fn serve_next(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
         let now = ctx.now();
         let connected = ctx.peers.iter().count();
         while let Some(step) = self.requests.next(now, connected) {
@@ -161,7 +162,9 @@ impl RequestServer {
                 _ if upload.is_some_and(|kind| !available.contains(&kind)) => {
                     Ok(Response::RateLimited.into())
                 }
-                Query::Headers(request) => Ok(validation::serve_headers(&reader, request).into()),
+                Query::Headers(HeadersRequest { locator, stop }) => {
+                    Ok(Response::Headers(reader.headers_after(locator, stop, MAX_HEADERS)).into())
+                }
                 Query::Blocks(hashes, version) => {
                     block_responses::build(&reader, hashes, *version, budget)
                 }
@@ -186,7 +189,7 @@ impl RequestServer {
     }
 
     /// Records that a response of `bytes` was built. Returns false if its request has ended.
-    pub(super) fn on_built(&mut self, now: Duration, ticket: Ticket, bytes: usize) -> bool {
+    pub(crate) fn on_built(&mut self, now: Duration, ticket: Ticket, bytes: usize) -> bool {
         self.requests.built(now, ticket, bytes)
     }
 
@@ -205,7 +208,7 @@ impl RequestServer {
     }
 
     /// Ends an inbound request; `read` is whether the peer read the response.
-    pub(super) fn finish(
+    pub(crate) fn finish(
         &mut self,
         ctx: &mut Context,
         compact: &CompactBlocks,
@@ -225,12 +228,12 @@ impl RequestServer {
     }
 
     /// Drops the deferred requests of a disconnected peer.
-    pub(super) fn drop_deferred(&mut self, id: PeerId) {
+    pub(crate) fn drop_deferred(&mut self, id: PeerId) {
         self.requests.drop_deferred(id);
     }
 
     /// Cancels all requests of a peer that has disconnected or is being disconnected.
-    pub(super) fn remove_peer(&mut self, ctx: &mut Context, id: PeerId, key: PeerKey) {
+    pub(crate) fn remove_peer(&mut self, ctx: &mut Context, id: PeerId, key: PeerKey) {
         self.requests.forget(id, key);
         if let Some(peer) = ctx.peers.get_mut(&id)
             && peer.key == key
@@ -242,7 +245,7 @@ impl RequestServer {
 
 /// Applies a peer's concurrency limit and quotas to a request. Returns false if the request must be
 /// rejected as rate-limited.
-pub(super) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> bool {
+pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> bool {
     // The stream limits and the response budget still bound an allowed peer's requests.
     if ctx.is_allowed(&id) {
         return true;

@@ -14,7 +14,7 @@ use quarry_core::util::input::escape_controls;
 
 use super::codec::{invalid, read_frame, write_frame};
 use super::deadline::Deadline;
-use crate::network::progress::ReceivedBytes;
+use super::meter::ReceivedBytes;
 
 pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/quarry/info/1");
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);

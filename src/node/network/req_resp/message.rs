@@ -1,6 +1,6 @@
 //! The messages that pass between the codec and the service.
 
-use crate::network::progress::ReceivedBytes;
+use super::meter::ReceivedBytes;
 use crate::wire::{HintedBlocks, Protocol, Request, Response};
 
 /// The version of a request-response protocol. Only `blocks` has a second one, which adds signature

@@ -7,11 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::limits::STALL_TIMEOUT;
+use crate::network::limits::{MinRate, STALL_TIMEOUT};
+use crate::network::sync::Progress;
 
-/// Sending time of one byte on the slowest link whose download is not given to another peer as well
-/// (64 kbit/s). With a lower rate, a peer could delay a block for less effort.
-const SLOWEST_BYTE: Duration = Duration::from_micros(125);
+/// The slowest link whose download is not given to another peer as well. With a lower rate, a peer
+/// could delay a block for less effort.
+const SLOWEST_LINK: MinRate = MinRate {
+    kbit_per_second: 64,
+};
 /// How far received bytes can extend a deadline. A download that stops is noticed after this long.
 const MAX_CREDIT: Duration = Duration::from_secs(4);
 /// Longest round trip that is added to a deadline, since a peer can delay its pings at will. This is
@@ -30,15 +33,6 @@ impl ReceivedBytes {
     pub(crate) fn add(&self, bytes: usize) {
         self.0.fetch_add(bytes, Ordering::Relaxed);
     }
-}
-
-/// A response that is arriving in time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Progress {
-    /// When the request counts as stalled, unless more of the response arrives.
-    pub(crate) until: Duration,
-    /// Whether a payload has begun to arrive. Otherwise the request is only within its round trip.
-    pub(crate) is_receiving: bool,
 }
 
 /// Follows the response to one request.
@@ -75,8 +69,7 @@ impl ResponseMeter {
             // The length prefix arrives long before the first full frame does on a slow link.
             let is_first = new == total;
             let base = if is_first { now + STALL_TIMEOUT } else { now };
-            let earned = SLOWEST_BYTE.saturating_mul(u32::try_from(new).unwrap_or(u32::MAX));
-            self.due = (self.due.max(base) + earned).min(now + MAX_CREDIT);
+            self.due = (self.due.max(base) + SLOWEST_LINK.earned_by(new)).min(now + MAX_CREDIT);
         }
         let until = self.due + round_trip.min(MAX_ROUND_TRIP);
         let until = until.min(self.requested_at + MAX_EXCLUSIVE);

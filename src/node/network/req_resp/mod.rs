@@ -1,20 +1,25 @@
-//! Request-response support that is independent of the event loop.
+//! Request-response: everything that a peer asks for, as opposed to what it is sent by gossip.
 //!
-//! - `codec`: message framing.
-//! - `deadline`: the timeout of a message in transit.
-//! - `message`: what the codec exchanges with the service.
-//! - `inbound`: the requests that are being served.
-//! - `info`: the one protocol that all chains share.
-//! - `budget`: the memory budget for responses, as a pure state machine.
+//! `codec` frames each `message`, and times it out at its `deadline`. A `meter` tells whether the
+//! response to one of our requests is still arriving. The `driver` serves a peer's request within
+//! that peer's quota and the `uploads` of all untrusted peers. The request waits in `inbound` until
+//! the memory `budget` has room for its response. `info` is the one protocol that all chains share.
 
 mod budget;
 mod codec;
 mod deadline;
+pub(super) mod driver;
 mod inbound;
 pub(super) mod info;
 mod message;
+mod meter;
+mod uploads;
 
 pub(super) use budget::{BudgetAction, Ticket};
 pub(super) use codec::Codec;
 pub(super) use inbound::{DeferredRequest, HEADER_BYTES, InboundRequests, Query, QueuedRequest};
 pub(super) use message::{Envelope, Received, Reply, Version};
+#[cfg(test)]
+pub(super) use meter::ReceivedBytes;
+pub(super) use meter::ResponseMeter;
+pub(super) use uploads::Upload;

@@ -14,14 +14,14 @@ const RECENT_BLOCKS: u32 = 288;
 
 /// What a response carries. Peers can still follow the tip when the budget for old blocks is used up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Upload {
+pub(crate) enum Upload {
     Recent,
     OldBlocks,
 }
 
 impl Upload {
     /// Blocking.
-    pub(super) fn of(query: &Query, reader: &ChainReader) -> Self {
+    pub(crate) fn of(query: &Query, reader: &ChainReader) -> Self {
         let first_recent = reader.tip().height.saturating_sub(RECENT_BLOCKS);
         let is_old = |hash: &_| {
             reader
@@ -36,7 +36,7 @@ impl Upload {
     }
 }
 
-pub(super) struct UploadBudget {
+pub(crate) struct UploadBudget {
     recent: TokenBucket,
     old_blocks: TokenBucket,
 }
@@ -59,13 +59,13 @@ impl UploadBudget {
     }
 
     /// Returns the kinds whose quota is not used up.
-    pub(super) fn available(&mut self, now: Duration) -> Vec<Upload> {
+    pub(crate) fn available(&mut self, now: Duration) -> Vec<Upload> {
         let all = [Upload::Recent, Upload::OldBlocks].into_iter();
         all.filter(|upload| self.quota(*upload).available(now) > 0)
             .collect()
     }
 
-    pub(super) fn charge(&mut self, upload: Upload, bytes: usize) {
+    pub(crate) fn charge(&mut self, upload: Upload, bytes: usize) {
         self.quota(upload).charge(bytes as u64);
     }
 }

@@ -1,103 +1,54 @@
-//! The network task: an event loop that dispatches to components.
+//! The network task: an event loop that dispatches to the drivers of the other folders.
 //!
-//! [`Service`] waits for swarm events, background task results, commands, chain and mempool events,
-//! and timer ticks, and handles each without blocking. Each component owns its state and receives
-//! the shared [`Context`] as an argument. A component notifies another by emitting an [`Effect`].
-//!
-//! | component | job |
-//! |---|---|
-//! | [`Discovery`] | address book, address exchange, Kademlia |
-//! | [`DialManager`] | outbound dials, DNS, mDNS |
-//! | [`ConnectionManager`] | new connections, inbound eviction |
-//! | [`AllowList`] | the list of allowed peers |
-//! | [`BanManager`] | misbehavior scores and bans |
-//! | [`StatusExchange`] | handshake, reports of our tip, status polls |
-//! | [`SyncDriver`] | headers and block download |
-//! | [`MempoolSyncDriver`] | download of peers' mempools |
-//! | [`GossipRelay`] | relay of blocks and transactions |
-//! | [`ReaddedTransactions`] | announcement of the transactions of disconnected blocks |
-//! | [`CompactDriver`] | compact block reconstruction |
-//! | [`RequestServer`] | responses to peers' requests |
-//! | [`Reporter`] | status and peer details for handles |
-//! | [`Diagnoser`] | why the node has no peers or is behind them: other networks, clocks, UPnP |
-//!
-//! `validation`, `tx_validation`, `block_responses` and `chain_snapshot` contain the background
-//! tasks that call the chain and the mempool; each returns a [`TaskResult`].
+//! [`Service::run`] waits for swarm events, background task results, commands, chain and mempool
+//! events, and timer ticks, and handles each without blocking. Each driver owns its state and gets
+//! the shared [`Context`] as an argument. It notifies another driver by emitting an [`Effect`].
 
-mod allowed;
-mod bans;
-mod block_responses;
-mod chain_snapshot;
-mod clock;
-mod clocks;
-mod compact;
-mod connections;
-mod context;
-mod decoder;
-mod diagnosis;
-mod dialing;
-mod discovery;
-mod gossip;
-mod hint_sources;
-mod mempool_sync;
-mod other_networks;
-mod port_mapping;
-mod readded;
-mod reporter;
-mod serving;
 mod start;
-mod startup;
-mod status_exchange;
-mod sync;
-mod task_result;
-#[cfg(test)]
-mod tests;
 mod ticks;
-mod tx_validation;
-mod uploads;
-mod validation;
 
 use std::io::ErrorKind;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allowed::AllowList;
-use bans::BanManager;
-use clock::Timer;
-use compact::{CompactDriver, is_other_peer_ahead};
-use connections::ConnectionManager;
-use context::{Context, Effect, Outgoing};
-use diagnosis::Diagnoser;
-use dialing::DialManager;
-use discovery::Discovery;
 use futures::StreamExt;
-use gossip::GossipRelay;
 use libp2p::request_response::{self, InboundRequestId, Message, OutboundFailure, ResponseChannel};
 use libp2p::swarm::SwarmEvent;
 use libp2p::{PeerId, Swarm, identify};
-use mempool_sync::MempoolSyncDriver;
 use quarry_core::util::log;
-use readded::ReaddedTransactions;
-use reporter::Reporter;
-use serving::RequestServer;
 pub(crate) use start::{canonical_peer_address, start};
 pub use start::{check_external_address, check_free, check_peer_address};
-use status_exchange::StatusExchange;
-use sync::SyncDriver;
-use task_result::TaskResult;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::events::{ChainEvent, Event as NodeEvent, Lagged, MempoolEvent};
 use crate::network::behaviour::{Behaviour, BehaviourEvent};
-use crate::network::compact::{Action as CompactAction, CompactBlocks};
-use crate::network::gossip::{Delivery, drain_deliveries};
+use crate::network::context::{Context, Effect, Outgoing};
+use crate::network::diagnosis::Diagnoser;
+use crate::network::diagnosis::reporter::Reporter;
+use crate::network::discovery::driver::dialing::DialManager;
+use crate::network::discovery::driver::{self as discovery, Discovery};
 use crate::network::handle::Command;
+use crate::network::peers::driver::allowed::{self, AllowList};
+use crate::network::peers::driver::bans::{self, BanManager};
+use crate::network::peers::driver::connections::{self, ConnectionManager};
+use crate::network::peers::driver::status_exchange::{self, StatusExchange};
 use crate::network::peers::{Misbehavior, Peer, Source};
+use crate::network::relay::compact::{Action as CompactAction, CompactBlocks};
+use crate::network::relay::driver::compact::is_other_peer_ahead;
+use crate::network::relay::driver::mempool_sync::{self, MempoolSyncDriver};
+use crate::network::relay::driver::{
+    self as relay, BlockRelay, CompactDriver, ReaddedTransactions, TransactionRelay, liveness,
+};
+use crate::network::relay::gossip::{Delivery, drain_deliveries};
+use crate::network::req_resp::driver::{RequestServer, check_limits};
 use crate::network::req_resp::{Envelope, Query, Received, Reply, Version, info};
+use crate::network::sync::driver::{self as sync, SyncDriver, startup};
 use crate::network::sync::{RequestFailure, SyncEvent};
+use crate::network::task_result::TaskResult;
+use crate::network::timer::Timer;
 use crate::network::{AllowedPeer, NetworkError};
 use crate::wire::{Protocol, Request, Response};
 
@@ -112,7 +63,7 @@ const NO_STATUS: &str = "the peer does not serve Quarry's status protocol";
 
 type RequestEvent = request_response::Event<Received, Reply>;
 
-/// The event loop and the components that it drives.
+/// The event loop and the drivers that it calls.
 struct Service {
     ctx: Context,
     discovery: Discovery,
@@ -123,7 +74,8 @@ struct Service {
     status: StatusExchange,
     sync: SyncDriver,
     mempool_sync: MempoolSyncDriver,
-    gossip: GossipRelay,
+    blocks: BlockRelay,
+    transactions: TransactionRelay,
     readded: ReaddedTransactions,
     compact: CompactDriver,
     server: RequestServer,
@@ -148,7 +100,7 @@ impl Service {
             tokio::select! {
                 () = cancel.cancelled() => break,
                 (event, deliveries) = next_event(&mut self.ctx.swarm) => {
-                    self.gossip.on_deliveries(&mut self.ctx, &deliveries);
+                    liveness::on_deliveries(&mut self.ctx, &deliveries);
                     if let Some(event) = event {
                         self.on_swarm_event(event);
                     }
@@ -156,7 +108,7 @@ impl Service {
                 Some(joined) = self.ctx.tasks.join_next() => {
                     let result = joined.map_err(|error| NetworkError::Task(error.to_string()))?;
                     self.on_task_result(result)?;
-                    self.gossip.release_orphans(&mut self.ctx);
+                    self.blocks.release_orphans(&mut self.ctx);
                 }
                 command = commands.recv(), if commands_open => match command {
                     Some(command) => self.on_command(command),
@@ -224,7 +176,7 @@ impl Service {
                 Effect::TransactionsDropped(peer) => {
                     self.mempool_sync.on_transactions_dropped(ctx, peer)
                 }
-                Effect::RebroadcastSoon => self.gossip.rebroadcast_soon(ctx.now()),
+                Effect::RebroadcastSoon => self.transactions.rebroadcast_soon(ctx.now()),
                 Effect::PublishStatus => self.publish_status(),
             }
         }
@@ -378,7 +330,9 @@ impl Service {
             BehaviourEvent::Addresses(event) => {
                 self.on_request_event(Protocol::Addresses, V1, event)
             }
-            BehaviourEvent::Gossip(event) => self.gossip.on_event(ctx, event),
+            BehaviourEvent::Gossip(event) => {
+                relay::on_event(ctx, &mut self.blocks, &mut self.transactions, event)
+            }
             BehaviourEvent::Gate(never) => match never {},
         }
     }
@@ -444,7 +398,7 @@ impl Service {
         };
         peer.received += 1;
         peer.exchanges_addresses |= protocol == Protocol::Addresses;
-        if !serving::check_limits(ctx, id, &request) {
+        if !check_limits(ctx, id, &request) {
             ctx.send_response(id, protocol, channel, Response::RateLimited);
             return;
         }
@@ -453,7 +407,7 @@ impl Service {
                 let own = ctx.own_status();
                 let (tip, response) = (own.best_hash, Response::Status(own));
                 ctx.send_response(id, protocol, channel, response);
-                status_exchange::on_request(ctx, &self.sync, &self.gossip, id, status, tip);
+                status_exchange::on_request(ctx, &self.sync, &self.blocks, id, status, tip);
                 return;
             }
             Request::Addresses(max) => {
@@ -477,7 +431,7 @@ impl Service {
         }
         match (purpose, response) {
             (Outgoing::Status, Reply::Message(Response::Status(status))) => {
-                status_exchange::on_response(ctx, &self.sync, &self.gossip, peer, status)
+                status_exchange::on_response(ctx, &self.sync, &self.blocks, peer, status)
             }
             (Outgoing::Status, _) => status_exchange::on_failed(ctx, &peer),
             (Outgoing::Sync(request), reply) => self.sync.on_response(ctx, peer, request, reply),
@@ -555,34 +509,8 @@ impl Service {
         let ctx = &mut self.ctx;
         match result {
             TaskResult::Snapshot(snapshot) => self.sync.on_snapshot(ctx, snapshot),
-            TaskResult::HeadersValidated {
-                peer,
-                result,
-                presync,
-                has,
-                snapshot,
-            } => {
-                let best = snapshot.best_header_height;
-                log::debug!(?peer, verdict = ?result, best, "headers validated");
-                let event = SyncEvent::HeadersValidated {
-                    peer,
-                    result,
-                    presync,
-                    has,
-                    snapshot,
-                };
-                self.sync.handle(ctx, event);
-                ctx.emit(Effect::PublishStatus);
-            }
+            TaskResult::Validated(event) => self.sync.on_validated(ctx, event),
             TaskResult::BlocksDecoded(request, result) => self.sync.on_blocks(ctx, request, result),
-            TaskResult::BlocksValidated { results, snapshot } => {
-                let (blocks, tip) = (results.len(), snapshot.tip_height);
-                log::debug!(blocks, tip, "blocks validated");
-                let event = SyncEvent::BlocksValidated { results, snapshot };
-                self.sync.downloaded += blocks;
-                self.sync.handle(ctx, event);
-                ctx.emit(Effect::PublishStatus);
-            }
             TaskResult::ResponseBuilt {
                 peer,
                 protocol,
@@ -605,7 +533,7 @@ impl Service {
                 id,
                 outcome,
             } => self
-                .gossip
+                .blocks
                 .on_announcement_checked(ctx, source, &id, outcome),
             TaskResult::GossipBlockValidated {
                 source,
@@ -614,15 +542,15 @@ impl Service {
                 has,
                 snapshot,
             } => {
-                gossip::on_block_validated(ctx, source, result);
-                self.gossip.on_submitted(ctx, source, has, snapshot);
+                relay::blocks::on_block_validated(ctx, source, result);
+                self.blocks.on_submitted(ctx, source, has, snapshot);
                 self.compact.machine.forget(&hash);
             }
             TaskResult::GossipHeaderSubmitted {
                 source,
                 has,
                 snapshot,
-            } => self.gossip.on_submitted(ctx, Some(source), has, snapshot),
+            } => self.blocks.on_submitted(ctx, Some(source), has, snapshot),
             TaskResult::CompactMatched { fill, matches } => {
                 let senders = self.compact.machine.senders_of(fill.block);
                 let has_trusted_sender = senders
@@ -637,14 +565,14 @@ impl Service {
             TaskResult::CompactAssembled { fill, block } => {
                 self.drive_compact(|machine, now| machine.assembled(now, fill, block))
             }
-            TaskResult::Announcement(publication) => self.gossip.publish(ctx, publication),
+            TaskResult::Announcement(message) => self.blocks.publish(ctx, message),
             TaskResult::BatchValidated {
                 source,
                 id,
                 bytes,
                 result,
             } => self
-                .gossip
+                .transactions
                 .on_batch_validated(ctx, source, &id, bytes, result),
             TaskResult::MempoolPageValidated {
                 source,
@@ -652,14 +580,14 @@ impl Service {
                 new,
                 next,
             } => {
-                let gossip = &mut self.gossip;
+                let relay = &mut self.transactions;
                 self.mempool_sync
-                    .on_page_validated(ctx, gossip, source, misbehavior, new, next);
+                    .on_page_validated(ctx, relay, source, misbehavior, new, next);
             }
-            TaskResult::OwnTransactions(own) => self.gossip.rebroadcast_own(ctx.now(), &own),
+            TaskResult::OwnTransactions(own) => self.transactions.rebroadcast_own(ctx.now(), &own),
             TaskResult::Readded(transactions) => {
                 for transaction in transactions {
-                    self.gossip.announce_transaction(ctx.now(), transaction);
+                    self.transactions.announce(ctx.now(), transaction);
                 }
             }
             TaskResult::Resolved { target, addresses } => {
@@ -686,9 +614,7 @@ impl Service {
                 NodeEvent::Chain(event) => self.on_chain_event(event),
                 NodeEvent::Mempool(MempoolEvent::Added {
                     tx, relay: true, ..
-                }) => self
-                    .gossip
-                    .announce_transaction(self.ctx.now(), Arc::clone(tx)),
+                }) => self.transactions.announce(self.ctx.now(), Arc::clone(tx)),
                 // Other transactions from peers were relayed with their batch, and peer events are
                 // our own.
                 NodeEvent::Mempool(MempoolEvent::Added { .. } | MempoolEvent::Removed { .. })
@@ -698,7 +624,7 @@ impl Service {
             Err(Lagged { missed }) => {
                 log::debug!(missed, "event subscription lagged");
                 self.on_tip_changed();
-                self.gossip.rebroadcast_soon(self.ctx.now());
+                self.transactions.rebroadcast_soon(self.ctx.now());
             }
         }
     }
@@ -707,7 +633,7 @@ impl Service {
         match event {
             ChainEvent::Connected { hash, block, .. } => {
                 self.compact.machine.on_connected(hash);
-                self.gossip
+                self.blocks
                     .announce_tip(&mut self.ctx, &self.sync, *hash, block);
             }
             ChainEvent::TipChanged { .. } => self.on_tip_changed(),
@@ -715,7 +641,7 @@ impl Service {
                 self.sync.refresh_snapshot(&mut self.ctx)
             }
             ChainEvent::Disconnected { hash, block, .. } => {
-                self.gossip.on_block_disconnected(hash);
+                self.blocks.on_block_disconnected(hash);
                 self.readded.on_disconnected(self.ctx.now(), block);
             }
             // A `TipChanged` event follows.
@@ -725,7 +651,7 @@ impl Service {
 
     fn on_tip_changed(&mut self) {
         self.sync.refresh_snapshot(&mut self.ctx);
-        let due = self.gossip.announcements_sent_at().max(self.ctx.now());
+        let due = self.blocks.announcements_sent_at().max(self.ctx.now());
         status_exchange::on_tip_changed(&mut self.ctx, due);
     }
 
@@ -790,7 +716,7 @@ impl Service {
                 let _ = reply.send(self.allowed.lease_until(ctx.now() + time));
             }
             #[cfg(test)]
-            Command::ExhaustSideBlocks => self.gossip.side_blocks.charge(1 << 30),
+            Command::ExhaustSideBlocks => self.blocks.side_blocks.charge(1 << 30),
             #[cfg(test)]
             Command::Panic => panic!("boo in the network"),
         }
@@ -805,7 +731,7 @@ impl Service {
         &mut self,
         input: impl FnOnce(&mut CompactBlocks, Duration) -> A,
     ) {
-        self.compact.drive(&mut self.ctx, &mut self.gossip, input);
+        self.compact.drive(&mut self.ctx, &mut self.blocks, input);
     }
 
     fn publish_status(&mut self) {
@@ -813,13 +739,13 @@ impl Service {
         let chains = self.sync.chains(&self.ctx);
         self.diagnoser.on_chains(&self.ctx, chains);
         self.reporter
-            .publish(&self.ctx, &self.discovery, &self.sync, &self.gossip);
+            .publish(&self.ctx, &self.discovery, &self.sync);
     }
 
     /// Flushes pending gossip and saves the peers file. Connections close when the swarm is
     /// dropped.
     async fn shut_down(mut self) {
-        self.gossip.flush(&mut self.ctx, Duration::MAX);
+        self.transactions.flush(&mut self.ctx, Duration::MAX);
         self.ctx.tasks.abort_all();
         // A write of the peers file cannot be aborted, and two concurrent writers would corrupt it.
         self.join_tasks().await;

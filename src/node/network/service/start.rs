@@ -14,33 +14,22 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-use super::allowed::AllowList;
-use super::bans::BanManager;
-use super::chain_snapshot::SnapshotSource;
-use super::clock::Timer;
-use super::compact::CompactDriver;
-use super::connections::ConnectionManager;
-use super::context::Context;
-use super::diagnosis::Diagnoser;
-use super::dialing::DialManager;
-use super::discovery::Discovery;
-use super::gossip::GossipRelay;
-use super::mempool_sync::MempoolSyncDriver;
-use super::readded::ReaddedTransactions;
-use super::reporter::Reporter;
-use super::serving::RequestServer;
-use super::startup::Startup;
-use super::status_exchange::StatusExchange;
-use super::sync::SyncDriver;
-use super::{MAINTENANCE_INTERVAL, SAVE_INTERVAL, Service};
+use super::{
+    AllowList, BanManager, BlockRelay, CompactDriver, ConnectionManager, Diagnoser, DialManager,
+    Discovery, MAINTENANCE_INTERVAL, MempoolSyncDriver, ReaddedTransactions, Reporter,
+    RequestServer, SAVE_INTERVAL, Service, StatusExchange, TransactionRelay,
+};
 use crate::chain::ChainHandle;
 use crate::mempool::MempoolHandle;
+use crate::network::context::{Context, Startup};
 use crate::network::controls::check_length;
 use crate::network::discovery::{PeerStore, Route, is_dialable, quic_address, socket_address};
-use crate::network::gossip::MeshSize;
 use crate::network::limits::COMMAND_BUFFER;
 use crate::network::peers::{Dialer, Source, load_or_create_identity};
+use crate::network::relay::gossip::MeshSize;
+use crate::network::sync::driver::{SnapshotSource, SyncDriver};
 use crate::network::sync::{PeerChains, SyncState};
+use crate::network::timer::Timer;
 use crate::network::transport::{Bandwidth, NetworkKey, Shaper, short_reason};
 use crate::network::{
     AddressError, Config, ControlError, Controls, Diagnosis, NetworkError, NetworkHandle,
@@ -197,7 +186,8 @@ pub(crate) fn start(
             status: StatusExchange::new(),
             sync: SyncDriver::new(snapshot, Arc::clone(&source)),
             mempool_sync: MempoolSyncDriver::default(),
-            gossip: GossipRelay::new(&id, source),
+            blocks: BlockRelay::new(source),
+            transactions: TransactionRelay::new(),
             readded: ReaddedTransactions::default(),
             compact: CompactDriver::default(),
             server: RequestServer::default(),

@@ -9,11 +9,13 @@ use std::time::Duration;
 use quarry_core::util::millis;
 use tokio::time::{Instant, Sleep};
 
-use super::context::Outgoing;
-use super::{
-    Service, bans, connections, dialing, discovery, reporter, status_exchange, tx_validation,
-};
-use crate::network::compact::CompactBlocks;
+use super::Service;
+use crate::network::context::Outgoing;
+use crate::network::diagnosis::reporter;
+use crate::network::discovery::driver::{self as discovery, dialing};
+use crate::network::peers::driver::{bans, connections, status_exchange};
+use crate::network::relay::compact::CompactBlocks;
+use crate::network::relay::driver::{liveness, tx_validation};
 
 /// Interval of the fast ticks, which is also the shortest delay of a transaction batch.
 const TICK: Duration = Duration::from_millis(100);
@@ -27,7 +29,9 @@ impl Service {
     pub(super) fn hasten(&self, tick: Pin<&mut Sleep>) {
         let now = self.ctx.now();
         // The clocks are read one after the other, so the same deadline can differ a little.
-        let left = (tick.deadline()).saturating_duration_since(Instant::now() + TICK / 2);
+        let left = tick
+            .deadline()
+            .saturating_duration_since(Instant::now() + TICK / 2);
         let to_multiple = TICK - Duration::from_millis(millis(now) % millis(TICK));
         if left <= to_multiple {
             return;
@@ -37,7 +41,7 @@ impl Service {
         } else if self.needs_maintenance() {
             self.maintenance_timer.remaining(now)
         } else {
-            self.gossip.until_rebroadcast(now)
+            self.transactions.until_rebroadcast(now)
         };
         if pause < left {
             tick.reset(Instant::now() + pause);
@@ -58,32 +62,33 @@ impl Service {
 
     fn has_short_deadline(&self) -> bool {
         let ctx = &self.ctx;
-        self.gossip.has_waiting_messages()
+        self.transactions.has_batch()
+            || self.blocks.has_orphans()
             || ctx.has_open_requests()
             || self.server.has_open_requests()
             || self.sync.machine.is_syncing()
             || ctx.peers.iter().any(|(_, peer)| peer.tip_due.is_some())
-            || ctx.is_restricted() && (self.dialing.dialer).lacks_given(|id| ctx.peers.contains(id))
+            || ctx.is_restricted() && self.dialing.dialer.lacks_given(|id| ctx.peers.contains(id))
     }
 
     pub(super) fn on_tick(&mut self) {
         let now = self.ctx.now();
-        self.gossip.flush(&mut self.ctx, now);
-        self.gossip.release_orphans(&mut self.ctx);
+        self.transactions.flush(&mut self.ctx, now);
+        self.blocks.release_orphans(&mut self.ctx);
         self.report_progress(now);
         self.sync.tick(&mut self.ctx);
         self.drive_compact(CompactBlocks::tick);
         self.apply_effects();
         self.server.serve_next(&mut self.ctx, &self.compact.machine);
         self.status
-            .send_due(&mut self.ctx, &self.sync, &self.gossip);
+            .send_due(&mut self.ctx, &self.sync, &self.blocks);
         if self.maintenance_timer.fire(now) {
             self.maintain_peers(now);
         } else if self.ctx.is_restricted() {
             self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
         }
         self.discovery.is_save_due |= self.save_timer.fire(now);
-        if self.gossip.take_rebroadcast_due(now) {
+        if self.transactions.take_rebroadcast_due(now) {
             let mempool = self.ctx.mempool.clone();
             self.ctx
                 .tasks
@@ -122,12 +127,12 @@ impl Service {
             self.mempool_sync.request_pages(ctx, now);
             self.readded.look_up(ctx, now);
         }
-        status_exchange::count_poll_discoveries(ctx, &self.gossip, now);
+        status_exchange::count_poll_discoveries(ctx, &self.blocks, now);
         if !ctx.is_restricted() {
             discovery::request_addresses(ctx, now);
             self.discovery.kademlia_tick(ctx, now);
         }
-        self.gossip.check_liveness(ctx, now);
+        liveness::check(ctx, now);
         self.diagnoser
             .update(ctx, &self.dialing.dialer, &self.sync, &self.discovery);
         self.publish_status();

@@ -271,7 +271,7 @@ pub use super::HeadersPresync as Weighing;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `PresyncOutcome`")]
-pub use self::PresyncOutcome as Weighed;
+pub use PresyncOutcome as Weighed;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `PresyncError`")]
@@ -279,7 +279,7 @@ pub use super::PresyncError as WeighingError;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `check_headers_work`")]
-pub use self::check_headers_work as weigh;
+pub use check_headers_work as weigh;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `min_relay_height`")]

@@ -1,22 +1,18 @@
-//! Headers-first sync from several peers in parallel, as a state machine without I/O.
+//! Sync: how a node gets the chain from its peers, headers first and from several in parallel.
 //!
-//! [`Sync`] consumes `SyncEvent`s and returns `SyncAction`s. The caller supplies the time, as a
-//! monotonic duration since any fixed instant. Peers are [`PeerKey`]s, and the chain is visible
-//! only through [`ChainSnapshot`]s and validation results, so the same code runs in the simulator.
+//! 1. A peer's status makes a `claim` to a chain. If that has more work than the sync target,
+//!    `headers` requests its headers. `presync` verifies their work before they are stored.
+//! 2. The *sync target* is the most-work chain that we have or that a connected peer can supply.
+//!    A chain with `unavailable_blocks` is excluded, so the best header can have more work.
+//! 3. `blocks` requests the target's missing blocks from all suitable peers, as fast as our
+//!    `downlink` allows. They wait in the window of `downloads`, and go to the chain in order.
+//! 4. A request that is overdue (`timeouts`) is given to another peer as well.
 //!
-//! The *sync target* is the most-work chain that we have or that a connected peer can supply. It
-//! can have less work than the best header, whose blocks may be unavailable.
-//!
-//! - `headers` requests headers from peers that claim more work than the sync target.
-//! - `presync` verifies a chain's work before its headers are stored, so that a peer cannot fill
-//!   memory with low-work headers.
-//! - `blocks` and `downloads` fetch missing blocks from all suitable peers in a moving window, and
-//!   submit them in order.
-//! - A stalled request is reassigned after a timeout that starts at 2 s and doubles (`constants`).
-//!   The timeout moves while the response is arriving.
-//! - `unavailable_blocks` excludes chains with a withheld block from being the sync target.
-//! - `mempool` is a separate state machine for mempool sync.
-//! - `compat` has the public [`Event`] and [`Action`], which [`Sync::handle`] converts.
+//! [`Sync`], in `machine`, dispatches events to `headers` and `blocks`, and returns their actions. It
+//! has no I/O and no clock, so the same code runs in the simulation: the caller supplies a monotonic
+//! time, peers are [`PeerKey`]s, and the chain is visible only through [`ChainSnapshot`]s and
+//! validation results. In the node, that caller is the `driver`. `progress` tells the rest of the
+//! node whether it is behind. `compat` has the public [`Event`] and [`Action`] of [`Sync::handle`].
 //!
 //! # Caller obligations
 //! - End every request action with exactly one response or failure event.
@@ -26,33 +22,37 @@
 //! - Call `Sync::on_tick`, or [`Sync::tick`], a few times per second.
 
 mod blocks;
+mod claim;
 mod compat;
-mod constants;
 mod downlink;
 mod downloads;
+pub(super) mod driver;
 mod headers;
 mod machine;
-mod mempool;
-mod peer;
 mod presync;
+pub(super) mod progress;
+mod shared;
+mod timeouts;
 mod types;
 mod unavailable_blocks;
 
 #[cfg(test)]
 mod tests;
 
+pub(super) use claim::Obstacle;
 #[allow(deprecated)]
 pub use compat::*;
 pub(super) use downlink::Arrivals;
-pub(super) use downloads::{BlocksResponse, Download, Reconstructing};
+pub(super) use downloads::Reconstructing;
 pub use machine::{Sizes, Sync};
-pub(super) use mempool::MempoolSync;
-pub(super) use peer::Obstacle;
 pub(super) use presync::{CheckedHeaders, check_work};
 pub use presync::{HeadersPresync, PresyncError};
 pub use quarry_core::consensus::min_relay_height;
-pub(super) use types::{BetterChain, IBD_THRESHOLD, PeerChains, SyncAction, SyncEvent};
+pub(super) use timeouts::Progress;
 pub use types::{
     BlockValidationResult, CandidateTips, ChainSnapshot, HeadersValidationResult, PeerKey,
     PeerStatus, RequestFailure, RequestId, SyncMisbehavior, SyncState,
+};
+pub(super) use types::{
+    BlocksResponse, Download, IBD_THRESHOLD, PeerChains, SyncAction, SyncEvent,
 };

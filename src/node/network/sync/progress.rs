@@ -7,8 +7,7 @@ use quarry_core::primitives::{BlockHeader, Work};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::NetworkHandle;
-use super::sync::{BetterChain, IBD_THRESHOLD, PeerChains};
+use super::types::{BetterChain, IBD_THRESHOLD, PeerChains};
 use crate::chain::ChainReader;
 
 /// Why the node is behind, if it is.
@@ -42,13 +41,7 @@ pub struct SyncProgress {
 }
 
 impl SyncProgress {
-    /// The progress of a chain that may have no network.
-    pub(crate) fn with(network: Option<&NetworkHandle>, reader: &ChainReader) -> Self {
-        let offline = || Self::of(reader, PeerChains::default(), Work::ZERO);
-        network.map_or_else(offline, |it| it.sync_progress(reader))
-    }
-
-    pub(super) fn of(reader: &ChainReader, peers: PeerChains, minimum: Work) -> Self {
+    pub(crate) fn of(reader: &ChainReader, peers: PeerChains, minimum: Work) -> Self {
         // The tip is read last, so that a burst of new blocks does not look like a lag.
         let (best, tip) = (reader.best_header(), reader.tip());
         // The harder of the two last blocks is the unit, because one may have an emergency target.

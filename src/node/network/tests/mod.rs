@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 use quarry_core::primitives::BlockHash;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
+use tokio_util::sync::CancellationToken;
 
-use super::*;
 use crate::chain::testing::TestChain;
 use crate::mempool::testing::Running;
 use crate::network::testing::ms;
-use crate::network::{BanTarget, Config, Controls, NetworkHandle, PeerInfo};
+use crate::network::{AllowedPeer, BanTarget, Config, Controls, NetworkHandle, PeerInfo, start};
 
 /// Upper bound on every wait, to turn a hang into a failure.
 const TIMEOUT: Duration = Duration::from_secs(120);

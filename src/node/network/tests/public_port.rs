@@ -5,6 +5,7 @@ use std::net::TcpStream;
 
 use super::*;
 use crate::network::discovery::{socket_text, strip_peer_id};
+use crate::network::handle::Command;
 use crate::network::{Invitation, fetch_spec};
 
 #[test]

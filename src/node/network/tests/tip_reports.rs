@@ -3,15 +3,18 @@
 
 use std::sync::atomic::Ordering;
 
+use futures::StreamExt;
 use libp2p::identity::Keypair;
+use libp2p::request_response::{Event as RequestEvent, Message};
+use libp2p::swarm::SwarmEvent;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::Work;
 
 use super::*;
-use crate::network::behaviour;
-use crate::network::gossip::MeshSize;
+use crate::network::behaviour::{self, BehaviourEvent};
+use crate::network::relay::gossip::MeshSize;
 use crate::network::transport::{Bandwidth, Shaper};
-use crate::wire::Status;
+use crate::wire::{Response, Status};
 
 impl Node {
     fn poll_discoveries(&self) -> u64 {

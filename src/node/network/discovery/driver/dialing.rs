@@ -14,10 +14,9 @@ use libp2p::{Multiaddr, PeerId, mdns};
 use quarry_core::os::pod::is_pod;
 use quarry_core::util::log;
 
-use super::context::Context;
-use super::discovery::Discovery;
-use super::task_result::TaskResult;
+use super::Discovery;
 use crate::network::AddedPeer;
+use crate::network::context::Context;
 use crate::network::discovery::{
     NetGroup, Route, ip_of, is_container, is_from_lan, is_quic, socket_address, socket_text,
     strip_peer_id,
@@ -25,6 +24,7 @@ use crate::network::discovery::{
 use crate::network::handle::RemoveTarget;
 use crate::network::limits::MAX_MDNS_PEERS;
 use crate::network::peers::{Dialer, Peer, Slots, Source, TargetId, select_surplus};
+use crate::network::task_result::TaskResult;
 use crate::network::transport::why_unreachable;
 
 /// Minimum age of a surplus outbound connection before it is closed, so that a peer from across a
@@ -40,15 +40,15 @@ struct Dial {
 }
 
 /// Owns the dial schedule and the dials in flight.
-pub(super) struct DialManager {
-    pub(super) dialer: Dialer,
+pub(crate) struct DialManager {
+    pub(crate) dialer: Dialer,
     dials: HashMap<ConnectionId, Dial>,
     /// Random per process, so that an attacker cannot predict which surplus peer we disconnect.
     salt: RandomState,
 }
 
 impl DialManager {
-    pub(super) fn new(dialer: Dialer) -> Self {
+    pub(crate) fn new(dialer: Dialer) -> Self {
         Self {
             dialer,
             dials: HashMap::new(),
@@ -58,7 +58,7 @@ impl DialManager {
 
     /// Dials all due targets. Does nothing while networking is disabled, so that no peer
     /// accumulates failures.
-    pub(super) fn dial_due(&mut self, ctx: &mut Context, discovery: &mut Discovery) {
+    pub(crate) fn dial_due(&mut self, ctx: &mut Context, discovery: &mut Discovery) {
         if ctx.swarm.behaviour().gate.is_closed() {
             return;
         }
@@ -238,7 +238,7 @@ impl DialManager {
     }
 
     /// Records an established connection. Returns whether the peer is a manual peer.
-    pub(super) fn on_connected(
+    pub(crate) fn on_connected(
         &mut self,
         discovery: &mut Discovery,
         now: Duration,
@@ -259,7 +259,7 @@ impl DialManager {
         manual
     }
 
-    pub(super) fn on_resolved(
+    pub(crate) fn on_resolved(
         &mut self,
         ctx: &mut Context,
         discovery: &mut Discovery,
@@ -309,7 +309,7 @@ impl DialManager {
         }
     }
 
-    pub(super) fn on_dial_error(
+    pub(crate) fn on_dial_error(
         &mut self,
         ctx: &mut Context,
         discovery: &mut Discovery,
@@ -398,7 +398,7 @@ impl DialManager {
 
     /// Dials the foreign addresses at which mDNS saw our peer ID. If a node with our identity is
     /// there, [`Self::on_dial_error`] logs a warning.
-    pub(super) fn on_own_id_announced(
+    pub(crate) fn on_own_id_announced(
         &mut self,
         ctx: &Context,
         discovery: &Discovery,
@@ -419,7 +419,7 @@ impl DialManager {
         }
     }
 
-    pub(super) fn on_mdns(&mut self, ctx: &Context, discovery: &Discovery, event: mdns::Event) {
+    pub(crate) fn on_mdns(&mut self, ctx: &Context, discovery: &Discovery, event: mdns::Event) {
         let now = ctx.now();
         let local = *ctx.swarm.local_peer_id();
         match event {
@@ -448,7 +448,7 @@ impl DialManager {
     }
 
     /// Adds a manual or one-shot target, overriding any ban on its peer ID.
-    pub(super) fn add_target(&mut self, ctx: &mut Context, source: Source, route: Route) {
+    pub(crate) fn add_target(&mut self, ctx: &mut Context, source: Source, route: Route) {
         let now = ctx.now();
         if let Some(peer) = route.peer() {
             let behaviour = ctx.swarm.behaviour_mut();
@@ -467,7 +467,7 @@ impl DialManager {
         }
     }
 
-    pub(super) fn remove(&mut self, ctx: &mut Context, target: RemoveTarget) -> bool {
+    pub(crate) fn remove(&mut self, ctx: &mut Context, target: RemoveTarget) -> bool {
         let peers = match target {
             RemoveTarget::Route(route) => self.dialer.remove(&route),
             RemoveTarget::Peer(id) => id
@@ -484,7 +484,7 @@ impl DialManager {
         found
     }
 
-    pub(super) fn manual_peers(&self, ctx: &Context) -> Vec<AddedPeer> {
+    pub(crate) fn manual_peers(&self, ctx: &Context) -> Vec<AddedPeer> {
         let added = self.dialer.manual();
         let infos = added.into_iter().map(|(route, peers)| {
             let connected = peers.iter().filter_map(|peer| ctx.peers.get(peer));
@@ -523,7 +523,7 @@ fn dial_options(peer: PeerId, addresses: Vec<Multiaddr>, is_allowed: bool) -> Di
 }
 
 /// Disables mDNS if it is flooded, because libp2p stores every record and scans them linearly.
-pub(super) fn check_mdns_flood(ctx: &mut Context) {
+pub(crate) fn check_mdns_flood(ctx: &mut Context) {
     let mdns = &mut ctx.swarm.behaviour_mut().mdns;
     let known = mdns
         .as_ref()

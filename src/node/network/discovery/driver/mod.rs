@@ -1,26 +1,33 @@
 //! Address discovery: address exchange, identify and Kademlia, and saving the peers file.
 
+pub(crate) mod dialing;
+pub(crate) mod peers_file;
+mod port_mapping;
+pub(crate) mod spec_fetch;
+
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use libp2p::{Multiaddr, PeerId, identify};
+pub(crate) use port_mapping::PortMapping;
 use quarry_core::os::files::{Readers, write_atomic};
 use quarry_core::primitives::unix_now;
 use quarry_core::util::log;
 use quarry_core::util::millis;
 
-use super::context::{Context, Outgoing};
-use super::task_result::TaskResult;
 use crate::network::KnownPeer;
+use crate::network::context::{Context, Outgoing};
 use crate::network::discovery::{
-    Confirmed, DiscoveredPeer, OwnAddresses, PeerStore, Scope, advertisable, ip_of,
-    kademlia_protocol_id, reachable, strip_peer_id, with_listen_port,
+    Confirmed, DiscoveredPeer, OwnAddresses, Scope, advertisable, ip_of, kademlia_protocol_id,
+    reachable, strip_peer_id, with_listen_port,
 };
 use crate::network::limits::OUTBOUND_TARGET;
 use crate::network::peers::{Dialer, Peer, PeerFinder, Slots, wants_addresses};
+use crate::network::task_result::TaskResult;
 use crate::wire::limits::MAX_ADDRESSES;
 use crate::wire::{PeerAddress, Request};
+use peers_file::PeerStore;
 
 /// Pause after a rate-limited address request. Releases up to 0.3 serve one request in this time.
 const RATE_LIMITED_PAUSE: Duration = Duration::from_secs(300);
@@ -32,21 +39,21 @@ const WALK_INTERVAL_SEEKING: Duration = Duration::from_secs(15);
 const WALK_INTERVAL_IDLE: Duration = Duration::from_secs(600);
 
 /// Owns the address book and our own addresses, and keeps both up to date.
-pub(super) struct Discovery {
-    pub(super) store: PeerStore,
-    pub(super) own_addresses: OwnAddresses,
+pub(crate) struct Discovery {
+    pub(crate) store: PeerStore,
+    pub(crate) own_addresses: OwnAddresses,
     /// Random per process, so that an attacker cannot predict which addresses we dial or share.
     salt: u64,
     /// When the next Kademlia random walk is due.
     next_walk: Duration,
     /// Whether the peers file must be written at the next tick.
-    pub(super) is_save_due: bool,
+    pub(crate) is_save_due: bool,
     /// Whether it is being written. Two concurrent writers would corrupt it.
-    pub(super) is_saving: bool,
+    pub(crate) is_saving: bool,
 }
 
 impl Discovery {
-    pub(super) fn new(store: PeerStore, external: Vec<Multiaddr>, salt: u64) -> Self {
+    pub(crate) fn new(store: PeerStore, external: Vec<Multiaddr>, salt: u64) -> Self {
         Self {
             is_save_due: false,
             is_saving: false,
@@ -57,7 +64,7 @@ impl Discovery {
         }
     }
 
-    pub(super) fn finder<'a>(
+    pub(crate) fn finder<'a>(
         &'a mut self,
         dialer: &'a mut Dialer,
         now: Duration,
@@ -72,7 +79,7 @@ impl Discovery {
 
     /// Builds an addresses response from our own addresses and the address book, limited to the
     /// scope of the peer's IP.
-    pub(super) fn addresses_for(&self, ctx: &Context, id: PeerId, max: u32) -> Vec<PeerAddress> {
+    pub(crate) fn addresses_for(&self, ctx: &Context, id: PeerId, max: u32) -> Vec<PeerAddress> {
         let ip = ctx.peers.get(&id).and_then(|peer| ip_of(peer.address()?));
         let Some(ip) = ip else { return Vec::new() };
         let max = usize::try_from(max).map_or(MAX_ADDRESSES, |max| max.min(MAX_ADDRESSES));
@@ -95,7 +102,7 @@ impl Discovery {
     }
 
     /// Adds the addresses from a peer's response to the address book.
-    pub(super) fn on_addresses(
+    pub(crate) fn on_addresses(
         &mut self,
         ctx: &mut Context,
         dialer: &mut Dialer,
@@ -124,7 +131,7 @@ impl Discovery {
     }
 
     /// Tops up the dialer with new addresses from the address book.
-    pub(super) fn find_candidates(
+    pub(crate) fn find_candidates(
         &mut self,
         ctx: &Context,
         dialer: &mut Dialer,
@@ -142,7 +149,7 @@ impl Discovery {
     }
 
     /// Records a peer's listen addresses, and the address at which it observes us.
-    pub(super) fn on_identify(
+    pub(crate) fn on_identify(
         &mut self,
         ctx: &mut Context,
         dialer: &mut Dialer,
@@ -188,7 +195,7 @@ impl Discovery {
 
     /// Syncs the Kademlia routing table with the connected peers, and starts a random walk when
     /// due.
-    pub(super) fn kademlia_tick(&mut self, ctx: &mut Context, now: Duration) {
+    pub(crate) fn kademlia_tick(&mut self, ctx: &mut Context, now: Duration) {
         let members = kademlia_members(ctx);
         let is_seeking = ctx.peers.outbound() < OUTBOUND_TARGET;
         let Some(kademlia) = ctx.swarm.behaviour_mut().kademlia.as_mut() else {
@@ -208,7 +215,7 @@ impl Discovery {
     }
 
     /// Adds a peer discovered by Kademlia to the address book, from which the dialer may pick it.
-    pub(super) fn on_kademlia_peer(
+    pub(crate) fn on_kademlia_peer(
         &mut self,
         ctx: &Context,
         dialer: &mut Dialer,
@@ -228,7 +235,7 @@ impl Discovery {
         }
     }
 
-    pub(super) fn known_peers(&self, ctx: &Context) -> Vec<KnownPeer> {
+    pub(crate) fn known_peers(&self, ctx: &Context) -> Vec<KnownPeer> {
         // Use a different order on each call.
         let salt = self.salt.wrapping_add(millis(ctx.now()));
         let all = self.store.address_book().all(salt).into_iter();
@@ -242,7 +249,7 @@ impl Discovery {
 
     /// Starts a save that is due. One is due as soon as the node has its first peer, because after a
     /// crash too, `send` and `reset` must know that this network has other nodes.
-    pub(super) fn save_if_due(&mut self, ctx: &mut Context) {
+    pub(crate) fn save_if_due(&mut self, ctx: &mut Context) {
         if !self.store.has_had_peers && ctx.peers.counts().0 > 0 {
             self.store.record_peer();
             self.is_save_due = true;
@@ -252,7 +259,7 @@ impl Discovery {
         }
     }
 
-    pub(super) fn save(&mut self, ctx: &mut Context) {
+    pub(crate) fn save(&mut self, ctx: &mut Context) {
         self.is_save_due = false;
         self.store.renew(&ctx.peers, unix_now());
         if ctx.peers.counts().0 > 0 {
@@ -277,7 +284,7 @@ fn may_dial(ctx: &Context, peer: &PeerId) -> bool {
     peer != ctx.swarm.local_peer_id() && !ctx.swarm.behaviour().gate.is_blocked(peer)
 }
 
-pub(super) fn on_rate_limited(ctx: &mut Context, id: &PeerId) {
+pub(crate) fn on_rate_limited(ctx: &mut Context, id: &PeerId) {
     let now = ctx.now();
     if let Some(peer) = ctx.peers.get_mut(id) {
         peer.addresses_at = Some(now + RATE_LIMITED_PAUSE);
@@ -285,7 +292,7 @@ pub(super) fn on_rate_limited(ctx: &mut Context, id: &PeerId) {
 }
 
 /// Sends the address requests that are due.
-pub(super) fn request_addresses(ctx: &mut Context, now: Duration) {
+pub(crate) fn request_addresses(ctx: &mut Context, now: Duration) {
     if !ctx.config.ask_addresses {
         return;
     }

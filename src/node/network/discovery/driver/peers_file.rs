@@ -11,7 +11,7 @@ use quarry_core::os::pod::is_replica;
 use quarry_core::util::log;
 use serde::{Deserialize, Serialize};
 
-use super::address_book::{AddressBook, FilePeers, PeerAddresses};
+use crate::network::discovery::address_book::{AddressBook, FilePeers, PeerAddresses};
 use crate::network::peers::{BanEntry, BanTarget, Bans, PeerTable};
 
 pub(crate) const PEERS_FILE: &str = "peers.json";

@@ -5,17 +5,17 @@ use std::time::Duration;
 use libp2p::{Multiaddr, upnp};
 use quarry_core::util::log;
 
-use super::context::Context;
 use crate::network::Condition;
+use crate::network::context::Context;
 use crate::network::discovery::OwnAddresses;
 use crate::network::limits::UPNP_TIMEOUT;
 
 /// The failure that libp2p has reported, if any.
 #[derive(Default)]
-pub(super) struct PortMapping(Option<&'static str>);
+pub(crate) struct PortMapping(Option<&'static str>);
 
 impl PortMapping {
-    pub(super) fn on_event(
+    pub(crate) fn on_event(
         &mut self,
         ctx: &mut Context,
         addresses: &mut OwnAddresses,
@@ -41,7 +41,7 @@ impl PortMapping {
     }
 
     /// Forgets the mapping to `local`. libp2p has no event for one whose listen address is gone.
-    pub(super) fn end(
+    pub(crate) fn end(
         &mut self,
         ctx: &mut Context,
         addresses: &mut OwnAddresses,
@@ -53,7 +53,7 @@ impl PortMapping {
         }
     }
 
-    pub(super) fn condition(
+    pub(crate) fn condition(
         &self,
         ctx: &Context,
         addresses: &OwnAddresses,

@@ -16,11 +16,13 @@ use quarry_core::primitives::ChainId;
 use tokio::net::lookup_host;
 use tokio::time::sleep;
 
-use super::discovery::{MdnsIpv6, Route, is_from_lan, is_quic, socket_address, strip_peer_id};
-use super::limits::DIAL_TIMEOUT;
-use super::req_resp::{Codec, info};
-use super::transport::{self, Bandwidth, NetworkKey, Shaper, why_unreachable};
-use super::{Invitation, NetworkError, behaviour};
+use crate::network::discovery::{
+    MdnsIpv6, Route, is_from_lan, is_quic, socket_address, strip_peer_id,
+};
+use crate::network::limits::DIAL_TIMEOUT;
+use crate::network::req_resp::{Codec, info};
+use crate::network::transport::{self, Bandwidth, NetworkKey, Shaper, why_unreachable};
+use crate::network::{Invitation, NetworkError, behaviour};
 use crate::wire::Protocol;
 
 /// Addresses of one DNS name that are tried, one after the other.

@@ -10,12 +10,12 @@ use libp2p::PeerId;
 use quarry_core::util::log;
 use tokio::sync::watch;
 
-use super::context::Context;
+use crate::network::context::Context;
 use crate::network::controls::AllowedPeer;
 use crate::network::peers::Dialer;
 
 /// Owns the list of allowed peers as the operator gave it, and publishes it to handles.
-pub(super) struct AllowList {
+pub(crate) struct AllowList {
     /// `None` allows all peers.
     entries: watch::Sender<Option<Vec<AllowedPeer>>>,
     /// When the list gives way to the configured one, unless its lease is renewed.
@@ -25,7 +25,7 @@ pub(super) struct AllowList {
 }
 
 impl AllowList {
-    pub(super) const fn new(entries: watch::Sender<Option<Vec<AllowedPeer>>>) -> Self {
+    pub(crate) const fn new(entries: watch::Sender<Option<Vec<AllowedPeer>>>) -> Self {
         Self {
             entries,
             lease_end: None,
@@ -34,13 +34,13 @@ impl AllowList {
     }
 
     /// Lets the list expire at `end`. Returns false if it has expired already.
-    pub(super) const fn lease_until(&mut self, end: Duration) -> bool {
+    pub(crate) const fn lease_until(&mut self, end: Duration) -> bool {
         self.lease_end = Some(end);
         !self.has_expired
     }
 
     /// Returns to the configured list if the lease has ended.
-    pub(super) fn check_lease(&mut self, ctx: &mut Context, dialer: &mut Dialer) {
+    pub(crate) fn check_lease(&mut self, ctx: &mut Context, dialer: &mut Dialer) {
         if self.lease_end.is_some_and(|end| ctx.now() >= end) {
             log::warn!("the list of allowed peers has expired, because its lease was not renewed");
             self.set(ctx, dialer, ctx.config.controls.allowed.clone());
@@ -49,7 +49,7 @@ impl AllowList {
     }
 
     /// Replaces the list, and disconnects the peers that are not on it.
-    pub(super) fn set(
+    pub(crate) fn set(
         &mut self,
         ctx: &mut Context,
         dialer: &mut Dialer,
@@ -86,7 +86,7 @@ impl AllowList {
 
 /// Makes a peer explicit while it is both allowed and connected. Gossipsub would try to dial an
 /// explicit peer that is not connected.
-pub(super) fn update_gossip(ctx: &mut Context, id: &PeerId) {
+pub(crate) fn update_gossip(ctx: &mut Context, id: &PeerId) {
     let is_explicit = ctx.is_allowed(id) && ctx.swarm.is_connected(id);
     let gossip = &mut ctx.swarm.behaviour_mut().gossip;
     if is_explicit {

@@ -7,9 +7,10 @@ use libp2p::PeerId;
 use quarry_core::util::log;
 use quarry_core::util::{LogLimiter, millis};
 
-use super::context::Context;
 use crate::network::BanInfo;
-use crate::network::discovery::{PeerStore, ip_of};
+use crate::network::context::Context;
+use crate::network::discovery::PeerStore;
+use crate::network::discovery::ip_of;
 use crate::network::limits::{INCOMPATIBLE_PEER_TIMEOUT, MANUAL_PEER_LOG_LINES};
 use crate::network::peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Scores, Source};
 
@@ -17,14 +18,14 @@ use crate::network::peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Sco
 const BANS_PER_IP: usize = 5;
 
 /// Owns the misbehavior scores, and decides which peers to ban or avoid.
-pub(super) struct BanManager {
+pub(crate) struct BanManager {
     scores: Scores,
     /// Limits warnings about incompatible manual peers, which are redialed indefinitely.
     manual_log_limiter: LogLimiter,
 }
 
 impl BanManager {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             scores: Scores::default(),
             manual_log_limiter: LogLimiter::new("incompatible manual peers", MANUAL_PEER_LOG_LINES),
@@ -32,14 +33,14 @@ impl BanManager {
     }
 
     /// The current misbehavior score of a peer.
-    pub(super) fn score(&self, now: Duration, peer: &PeerId) -> f64 {
+    pub(crate) fn score(&self, now: Duration, peer: &PeerId) -> f64 {
         self.scores.get(millis(now), peer)
     }
 
     /// Adds to a peer's misbehavior score and bans it at the threshold, even if it has
     /// disconnected. Manual and local peers are only logged, since they are the operator's own
     /// machines.
-    pub(super) fn penalize(
+    pub(crate) fn penalize(
         &mut self,
         ctx: &mut Context,
         store: &mut PeerStore,
@@ -91,7 +92,7 @@ impl BanManager {
 
     /// Disconnects a peer that serves no status or a wrong one, and avoids it for an hour
     /// unless it is a manual peer.
-    pub(super) fn drop_incompatible(
+    pub(crate) fn drop_incompatible(
         &mut self,
         ctx: &mut Context,
         dialer: &mut Dialer,
@@ -119,7 +120,7 @@ impl BanManager {
 }
 
 /// Applies a manual ban. Manual and allowed peers are exempt and must be removed first.
-pub(super) fn ban(
+pub(crate) fn ban(
     ctx: &mut Context,
     store: &mut PeerStore,
     dialer: &mut Dialer,
@@ -161,7 +162,7 @@ pub(super) fn ban(
 }
 
 /// Lifts a ban. Returns whether it was active.
-pub(super) fn unban(
+pub(crate) fn unban(
     ctx: &mut Context,
     store: &mut PeerStore,
     dialer: &mut Dialer,
@@ -173,7 +174,7 @@ pub(super) fn unban(
 }
 
 /// Lifts all bans.
-pub(super) fn clear(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Dialer) {
+pub(crate) fn clear(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Dialer) {
     for (target, _) in store.bans(ctx.chain.now()) {
         unblock(ctx, dialer, &target);
     }
@@ -182,7 +183,7 @@ pub(super) fn clear(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Diale
 
 /// Ends the bans that have expired. The dialer needs this too, because its monotonic clock follows
 /// neither `setmocktime` nor a system suspend.
-pub(super) fn expire(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Dialer) {
+pub(crate) fn expire(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Dialer) {
     let unix = ctx.chain.now();
     store.expire_bans(unix);
     for peer in ctx.swarm.behaviour_mut().gate.take_expired(unix) {

@@ -12,13 +12,13 @@ use quarry_core::os::interfaces::source_for;
 use quarry_core::os::pod::is_replica;
 use quarry_core::util::{log, millis};
 
-use super::clock::Timer;
-use super::context::Context;
 use super::status_exchange;
 use crate::events::{Event as NodeEvent, PeerEvent};
+use crate::network::context::Context;
 use crate::network::discovery::{ip_of, socket_text, strip_peer_id};
 use crate::network::handle::PeerChoice;
 use crate::network::peers::{Connection, Dialer, DisconnectReason, Peer, Slots, Source, evict};
+use crate::network::timer::Timer;
 use crate::network::transport::short_reason;
 
 /// A peer that accidentally opened a second connection closes it within this time.
@@ -35,7 +35,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(30);
 const KEY_HINT_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Admits new connections to the peer table, and evicts inbound peers when the slots are full.
-pub(super) struct ConnectionManager {
+pub(crate) struct ConnectionManager {
     /// Random per process, so that an attacker cannot predict which netgroups are protected.
     salt: RandomState,
     key_hint: Timer,
@@ -44,7 +44,7 @@ pub(super) struct ConnectionManager {
 }
 
 impl ConnectionManager {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             salt: RandomState::new(),
             key_hint: Timer::new(KEY_HINT_INTERVAL),
@@ -53,7 +53,7 @@ impl ConnectionManager {
     }
 
     /// Logs the likely cause of a failed inbound handshake, which the remote node does not learn.
-    pub(super) fn explain_failed_handshake(&mut self, ctx: &Context, error: &ListenError) {
+    pub(crate) fn explain_failed_handshake(&mut self, ctx: &Context, error: &ListenError) {
         if !matches!(error, ListenError::Transport(_)) || !self.key_hint.fire(ctx.now()) {
             return;
         }
@@ -70,7 +70,7 @@ impl ConnectionManager {
     }
 
     /// Adds a connection to the peer table, and starts the handshake if it is the peer's first.
-    pub(super) fn on_connected(
+    pub(crate) fn on_connected(
         &mut self,
         ctx: &mut Context,
         id: PeerId,
@@ -131,13 +131,13 @@ impl ConnectionManager {
         }
     }
 
-    pub(super) fn on_closed(&mut self, connection: ConnectionId) {
+    pub(crate) fn on_closed(&mut self, connection: ConnectionId) {
         self.own_ips.remove(&connection);
     }
 
     /// Closes the connections of an address that this machine has lost. The OS keeps them open, and
     /// pings would take half a minute to fail.
-    pub(super) fn on_address_lost(&self, ctx: &mut Context, dialer: &mut Dialer, lost: &Multiaddr) {
+    pub(crate) fn on_address_lost(&self, ctx: &mut Context, dialer: &mut Dialer, lost: &Multiaddr) {
         for (connection, (peer, ip)) in &self.own_ips {
             if Some(*ip) == ip_of(lost) {
                 dialer.ended(ctx.now(), peer, DisconnectReason::Lost);
@@ -160,7 +160,7 @@ impl ConnectionManager {
 }
 
 /// Removes a closed connection from the peer table. Returns the peer if it was its last.
-pub(super) fn on_disconnected(
+pub(crate) fn on_disconnected(
     ctx: &mut Context,
     dialer: &Dialer,
     id: PeerId,
@@ -207,7 +207,7 @@ pub(super) fn on_disconnected(
 /// it promptly as an accidental duplicate. Gossipsub sends subscriptions only on the first
 /// connection, which is dead, so the peer would get no gossip. Closing all connections makes it
 /// reconnect cleanly.
-pub(super) fn check_restarted(ctx: &mut Context, now: Duration) {
+pub(crate) fn check_restarted(ctx: &mut Context, now: Duration) {
     let is_kept = |link: &Connection| link.is_reconnect && now >= link.since + DUPLICATE_GRACE;
     let restarted = |peer: &Peer| peer.connections.iter().any(is_kept);
     let peers = ctx.peers.iter().filter(|(_, peer)| restarted(peer));
@@ -224,7 +224,7 @@ const MAX_COMPARED_ADDRESSES: usize = 16;
 /// Records the listen addresses reported on one of a peer's connections, and detects two nodes that
 /// share an identity key: their connections are both new, but report different addresses. An old
 /// connection proves nothing, because it may be left from before a restart.
-pub(super) fn on_identify(
+pub(crate) fn on_identify(
     ctx: &mut Context,
     id: PeerId,
     connection: ConnectionId,
@@ -256,7 +256,7 @@ pub(super) fn on_identify(
 
 /// Closes duplicate outbound connections, which arise from dialing a peer both by address and
 /// by ID and waste one of its slots. Waits until the initial messages have been delivered.
-pub(super) fn close_duplicates(ctx: &mut Context, now: Duration) {
+pub(crate) fn close_duplicates(ctx: &mut Context, now: Duration) {
     let is_settled = |link: &&Connection| now >= link.since + SETTLE_TIME;
     let duplicates: Vec<_> = ctx
         .peers
@@ -272,7 +272,7 @@ pub(super) fn close_duplicates(ctx: &mut Context, now: Duration) {
 
 /// Records latency, or closes the connection on a ping failure. libp2p reports only the second
 /// consecutive failure and never closes the connection itself.
-pub(super) fn on_ping(ctx: &mut Context, event: ping::Event) {
+pub(crate) fn on_ping(ctx: &mut Context, event: ping::Event) {
     match event.result {
         Ok(time) => {
             if let Some(peer) = ctx.peers.get_mut(&event.peer) {
@@ -299,7 +299,7 @@ fn is_alive(ctx: &Context, id: &PeerId) -> bool {
 }
 
 /// Disconnects the peers that match an operator's selector. Returns whether there were any.
-pub(super) fn disconnect_matching(ctx: &mut Context, choice: &PeerChoice) -> bool {
+pub(crate) fn disconnect_matching(ctx: &mut Context, choice: &PeerChoice) -> bool {
     let found = matching_peers(ctx, choice);
     for peer in &found {
         ctx.disconnect(*peer);
@@ -326,7 +326,7 @@ fn matching_peers(ctx: &Context, choice: &PeerChoice) -> Vec<PeerId> {
 }
 
 /// Enables or disables networking. Disabling closes all connections.
-pub(super) fn set_active(ctx: &mut Context, active: bool) {
+pub(crate) fn set_active(ctx: &mut Context, active: bool) {
     log::info!(active, "network activity changed");
     ctx.swarm.behaviour_mut().gate.set_closed(!active);
     if !active {

@@ -13,12 +13,12 @@ use quarry_core::primitives::BlockHash;
 use quarry_core::util::TokenBucket;
 use quarry_core::util::log;
 
-use super::chain_snapshot::chain_up_to;
-use super::context::{Context, Effect, Outgoing};
-use super::gossip::GossipRelay;
-use super::sync::SyncDriver;
 use crate::events::{Event as NodeEvent, PeerEvent};
+use crate::network::context::{Context, Effect, Outgoing};
 use crate::network::peers::{Peer, StatusRequest};
+use crate::network::relay::driver::BlockRelay;
+use crate::network::sync::driver::SyncDriver;
+use crate::network::sync::driver::chain_up_to;
 use crate::network::sync::{PeerStatus, SyncEvent};
 use crate::wire::{Request, Status};
 
@@ -35,19 +35,19 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const ANNOUNCEMENT_GRACE: Duration = Duration::from_secs(5);
 
 /// Sends the statuses that are due, within the quotas.
-pub(super) struct StatusExchange {
+pub(crate) struct StatusExchange {
     gossiped_tip_reports: TokenBucket,
 }
 
 impl StatusExchange {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             gossiped_tip_reports: TokenBucket::new(GOSSIPED_TIP_REPORTS, MIN_POLL_INTERVAL),
         }
     }
 
     /// Reports our tip to the peers that have not been sent it, and polls the others in turn.
-    pub(super) fn send_due(&mut self, ctx: &mut Context, sync: &SyncDriver, gossip: &GossipRelay) {
+    pub(crate) fn send_due(&mut self, ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay) {
         let (now, tip) = (ctx.now(), ctx.chain.reader().tip());
         let is_syncing = sync.machine.is_syncing();
         let mut due: Vec<_> = ctx
@@ -74,7 +74,7 @@ impl StatusExchange {
             let has_quota = |peer: &mut Peer| is_allowed || peer.status_requests.available(now) > 0;
             if ctx.peers.get_mut(&id).is_some_and(has_quota)
                 && (is_poll_due
-                    || !gossip.is_recent(&tip.hash)
+                    || !relay.is_recent(&tip.hash)
                     || self.gossiped_tip_reports.try_acquire(now, 1))
             {
                 send_status(ctx, id, tip_due.is_none());
@@ -84,14 +84,14 @@ impl StatusExchange {
 }
 
 /// Makes a status due to every peer at `due`, because our tip has changed.
-pub(super) fn on_tip_changed(ctx: &mut Context, due: Duration) {
+pub(crate) fn on_tip_changed(ctx: &mut Context, due: Duration) {
     for (_, peer) in ctx.peers.iter_mut() {
         peer.tip_due = Some(peer.tip_due.map_or(due, |earlier| earlier.min(due)));
     }
 }
 
 /// Sends our status to a peer that has just connected.
-pub(super) fn start_handshake(ctx: &mut Context, id: PeerId) {
+pub(crate) fn start_handshake(ctx: &mut Context, id: PeerId) {
     send_status(ctx, id, false);
 }
 
@@ -112,10 +112,10 @@ fn send_status(ctx: &mut Context, id: PeerId, is_poll: bool) {
 }
 
 /// Handles a status that a peer has sent by itself, and that we have answered with the tip `answer`.
-pub(super) fn on_request(
+pub(crate) fn on_request(
     ctx: &mut Context,
     sync: &SyncDriver,
-    gossip: &GossipRelay,
+    relay: &BlockRelay,
     id: PeerId,
     status: Status,
     answer: BlockHash,
@@ -124,19 +124,19 @@ pub(super) fn on_request(
         peer.polled_tip = None;
         if let Some(request) = &mut peer.status_request {
             request.is_crossed = true;
-        } else if status.best_hash == answer && gossip.is_recent(&answer) {
+        } else if status.best_hash == answer && relay.is_recent(&answer) {
             // The peer has our tip, and repeats its request if our response does not arrive.
             peer.tip_due = None;
         }
     }
-    on_status(ctx, sync, gossip, id, status);
+    on_status(ctx, sync, relay, id, status);
 }
 
 /// Handles the status with which a peer has responded to ours.
-pub(super) fn on_response(
+pub(crate) fn on_response(
     ctx: &mut Context,
     sync: &SyncDriver,
-    gossip: &GossipRelay,
+    relay: &BlockRelay,
     id: PeerId,
     status: Status,
 ) {
@@ -156,11 +156,11 @@ pub(super) fn on_response(
         let due = now + ANNOUNCEMENT_GRACE + peer.latency.unwrap_or_default();
         peer.polled_tip.get_or_insert((due, status.best_hash));
     }
-    on_status(ctx, sync, gossip, id, status);
+    on_status(ctx, sync, relay, id, status);
 }
 
 /// Records that a peer has not accepted our status, which is then sent again.
-pub(super) fn on_failed(ctx: &mut Context, id: &PeerId) {
+pub(crate) fn on_failed(ctx: &mut Context, id: &PeerId) {
     let now = ctx.now();
     if let Some(peer) = ctx.peers.get_mut(id) {
         peer.status_request = None;
@@ -169,10 +169,10 @@ pub(super) fn on_failed(ctx: &mut Context, id: &PeerId) {
 }
 
 /// Counts the better tips that a poll has revealed and that no announcement has followed.
-pub(super) fn count_poll_discoveries(ctx: &mut Context, gossip: &GossipRelay, now: Duration) {
+pub(crate) fn count_poll_discoveries(ctx: &mut Context, relay: &BlockRelay, now: Duration) {
     for (id, peer) in ctx.peers.iter_mut() {
         if let Some((_, tip)) = peer.polled_tip.take_if(|(due, _)| *due <= now)
-            && !gossip.is_recent(&tip)
+            && !relay.is_recent(&tip)
         {
             log::debug!(peer = %id, %tip, "only the status poll revealed a better chain");
             let counter = &ctx.counters.poll_discoveries;
@@ -182,13 +182,7 @@ pub(super) fn count_poll_discoveries(ctx: &mut Context, gossip: &GossipRelay, no
 }
 
 /// Records a peer's status and passes it to sync.
-fn on_status(
-    ctx: &mut Context,
-    sync: &SyncDriver,
-    gossip: &GossipRelay,
-    id: PeerId,
-    status: Status,
-) {
+fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerId, status: Status) {
     if !ctx.network.matches(&status) {
         ctx.emit(Effect::Incompatible(id, "the peer is on another network"));
         return;
@@ -198,7 +192,7 @@ fn on_status(
     let ahead = status.total_work > tip.chainwork && status.best_hash != tip.hash;
     let at_tip = !sync.progress(ctx).is_behind();
     // With slow validation, a gossiped block becomes our tip late; peers need not resend it.
-    let is_gossiped = gossip.is_recent(&status.best_hash);
+    let is_gossiped = relay.is_recent(&status.best_hash);
     let poll = poll_interval(ctx);
     let claim = PeerStatus {
         best_hash: status.best_hash,
@@ -250,7 +244,7 @@ fn on_status(
 
 /// The `<net>` of the status protocol in a peer's identify message: ours if it is listed, and
 /// `None` if the peer is not a Quarry node.
-pub(super) fn network_of<'a>(ours: &str, info: &'a identify::Info) -> Option<&'a str> {
+pub(crate) fn network_of<'a>(ours: &str, info: &'a identify::Info) -> Option<&'a str> {
     let ids = info.protocols.iter().map(AsRef::<str>::as_ref);
     ids.filter_map(|id| id.strip_prefix("/quarry/")?.strip_suffix("/status/1"))
         .filter(|net| net.len() == ours.len() && net.bytes().all(|c| c.is_ascii_hexdigit()))
@@ -270,7 +264,7 @@ fn poll_interval(ctx: &Context) -> Duration {
 }
 
 /// Disconnects peers that have not completed the status handshake in time.
-pub(super) fn check_handshakes(ctx: &mut Context, now: Duration) {
+pub(crate) fn check_handshakes(ctx: &mut Context, now: Duration) {
     let late = |peer: &Peer| peer.status.is_none() && now >= peer.handshake_until;
     let late: Vec<_> = ctx
         .peers

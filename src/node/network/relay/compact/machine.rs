@@ -8,8 +8,7 @@ use quarry_core::primitives::{Block, BlockHash, BlockHeader, ShortId, ShortIdKey
 use quarry_core::util::TokenBucket;
 
 use crate::network::limits::{STALL_TIMEOUT, block_transactions_quota, max_streams};
-use crate::network::progress::Progress;
-use crate::network::sync::{PeerKey, Reconstructing};
+use crate::network::sync::{PeerKey, Progress, Reconstructing};
 use crate::wire::{BlockTransactionsRequest, CompactBlock, Protocol};
 
 /// Maximum concurrent reconstructions; each may hold a maximum-size block. Further blocks are

@@ -26,5 +26,5 @@ mod machine;
 #[cfg(test)]
 mod tests;
 
-pub(super) use assemble::{assemble, pick};
-pub(super) use machine::{Action, CompactBlocks, ReconstructionId};
+pub(crate) use assemble::{assemble, pick};
+pub(crate) use machine::{Action, CompactBlocks, ReconstructionId};

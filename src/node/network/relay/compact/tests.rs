@@ -10,8 +10,7 @@ use quarry_core::primitives::{
 
 use super::machine::MAX_REQUESTS_PER_PEER;
 use super::{Action, CompactBlocks, ReconstructionId, assemble, pick};
-use crate::network::progress::Progress;
-use crate::network::sync::PeerKey;
+use crate::network::sync::{PeerKey, Progress};
 use crate::network::testing::ms;
 use crate::wire::limits::MAX_GOSSIP_BLOCK;
 use crate::wire::{BlockGossip, CompactBlock};

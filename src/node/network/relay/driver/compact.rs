@@ -6,33 +6,33 @@ use std::time::Duration;
 use libp2p::PeerId;
 use quarry_core::util::log;
 
-use super::context::{Context, Outgoing};
-use super::gossip::GossipRelay;
-use super::task_result::TaskResult;
-use crate::network::compact::{Action, CompactBlocks, assemble};
+use super::blocks::BlockRelay;
+use crate::network::context::{Context, Outgoing};
+use crate::network::relay::compact::{Action, CompactBlocks, assemble};
+use crate::network::task_result::TaskResult;
 use crate::wire::Request;
 
 /// Owns the reconstruction state machine and performs its actions.
 #[derive(Default)]
-pub(super) struct CompactDriver {
-    pub(super) machine: CompactBlocks,
+pub(crate) struct CompactDriver {
+    pub(crate) machine: CompactBlocks,
 }
 
 impl CompactDriver {
     /// Applies `input` to the state machine at the current time, and performs the resulting
     /// actions.
-    pub(super) fn drive<A: IntoIterator<Item = Action>>(
+    pub(crate) fn drive<A: IntoIterator<Item = Action>>(
         &mut self,
         ctx: &mut Context,
-        gossip: &mut GossipRelay,
+        blocks: &mut BlockRelay,
         input: impl FnOnce(&mut CompactBlocks, Duration) -> A,
     ) {
         for action in input(&mut self.machine, ctx.now()) {
-            self.perform(ctx, gossip, action);
+            self.perform(ctx, blocks, action);
         }
     }
 
-    fn perform(&mut self, ctx: &mut Context, gossip: &mut GossipRelay, action: Action) {
+    fn perform(&mut self, ctx: &mut Context, blocks: &mut BlockRelay, action: Action) {
         match action {
             Action::Match { fill, key, ids } => {
                 let mempool = ctx.mempool.clone();
@@ -49,7 +49,7 @@ impl CompactDriver {
                         let purpose = Outgoing::BlockTransactions(fill);
                         ctx.send_request(peer, Request::BlockTransactions(request), purpose);
                     }
-                    None => self.drive(ctx, gossip, |machine, now| {
+                    None => self.drive(ctx, blocks, |machine, now| {
                         machine.on_request_failed(now, fill)
                     }),
                 }
@@ -71,16 +71,16 @@ impl CompactDriver {
                 announce,
             } => {
                 if announce {
-                    gossip.publish_block(ctx, block.hash(), Arc::clone(&block));
+                    blocks.publish_block(ctx, block.hash(), Arc::clone(&block));
                 }
                 let source = ctx.peers.by_key(peer);
-                gossip.submit_block(ctx, source, block);
+                blocks.submit_block(ctx, source, block);
             }
             Action::FetchFull { peer, header } => {
                 let hash = header.hash();
                 log::debug!(block = %hash, "compact block not reconstructed; downloading the full block");
                 if let Some(source) = ctx.peers.by_key(peer) {
-                    gossip.submit_header(ctx, source, header);
+                    blocks.submit_header(ctx, source, header);
                 }
             }
         }
@@ -89,7 +89,7 @@ impl CompactDriver {
 
 /// Whether a peer other than `announcer` reports more work than our tip has, and so probably has the
 /// block that we are reconstructing.
-pub(super) fn is_other_peer_ahead(ctx: &Context, announcer: &PeerId) -> bool {
+pub(crate) fn is_other_peer_ahead(ctx: &Context, announcer: &PeerId) -> bool {
     let work = ctx.chain.reader().tip().chainwork;
     let others = ctx.peers.iter().filter(|(id, _)| *id != announcer);
     others

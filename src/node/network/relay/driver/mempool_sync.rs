@@ -7,12 +7,13 @@ use libp2p::PeerId;
 use quarry_core::primitives::Transaction;
 use quarry_core::util::log;
 
-use super::context::{Context, Outgoing};
-use super::gossip::GossipRelay;
+use super::transactions::TransactionRelay;
 use super::tx_validation;
 use crate::mempool::{Cursor, MempoolHandle};
+use crate::network::context::{Context, Outgoing};
 use crate::network::peers::Misbehavior;
-use crate::network::sync::{MempoolSync, PeerKey};
+use crate::network::relay::mempool_sync::MempoolSync;
+use crate::network::sync::PeerKey;
 use crate::wire::limits::MAX_MEMPOOL_PAGE_BYTES;
 use crate::wire::{MempoolCursor, MempoolPage, Request, Response};
 
@@ -22,24 +23,24 @@ const MAX_ANNOUNCED_PER_PAGE: usize = 1_000;
 
 /// Owns the mempool sync schedule and performs its requests.
 #[derive(Default)]
-pub(super) struct MempoolSyncDriver {
+pub(crate) struct MempoolSyncDriver {
     schedule: MempoolSync,
 }
 
 impl MempoolSyncDriver {
     /// Starts over, because any peer may have transactions that we lack.
-    pub(super) fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.schedule.reset();
     }
 
     /// Schedules a download from an allowed peer, whose link may be cut and healed at any rate.
-    pub(super) fn on_connected(&mut self, ctx: &Context, id: &PeerId) {
+    pub(crate) fn on_connected(&mut self, ctx: &Context, id: &PeerId) {
         if let Some(peer) = ctx.peers.get(id).filter(|_| ctx.is_allowed(id)) {
             self.schedule.expedite(peer.key);
         }
     }
 
-    pub(super) fn on_disconnected(&mut self, ctx: &Context, peer: PeerKey) {
+    pub(crate) fn on_disconnected(&mut self, ctx: &Context, peer: PeerKey) {
         self.schedule.remove_peer(peer);
         // We miss all gossip until a peer connects.
         if ctx.peers.counts().0 == 0 {
@@ -48,18 +49,18 @@ impl MempoolSyncDriver {
     }
 
     /// Schedules a delayed retry of a request that got no response.
-    pub(super) fn on_timeout(&mut self, ctx: &Context, id: &PeerId) {
+    pub(crate) fn on_timeout(&mut self, ctx: &Context, id: &PeerId) {
         if let Some(peer) = ctx.peers.get(id) {
             self.schedule.on_timeout(ctx.now(), peer.key);
         }
     }
 
-    pub(super) fn has_work(&self) -> bool {
+    pub(crate) fn has_work(&self) -> bool {
         self.schedule.has_work()
     }
 
     /// Requests mempool pages from peers that have our tip.
-    pub(super) fn request_pages(&mut self, ctx: &mut Context, now: Duration) {
+    pub(crate) fn request_pages(&mut self, ctx: &mut Context, now: Duration) {
         let tip = ctx.chain.reader().tip().hash;
         let synced = ctx.peers.iter().filter(|(_, peer)| {
             let status = peer.status.as_ref();
@@ -75,7 +76,7 @@ impl MempoolSyncDriver {
 
     /// Schedules a download of the mempool of a peer whose transactions we dropped or could not
     /// get.
-    pub(super) fn on_transactions_dropped(&mut self, ctx: &Context, id: PeerId) {
+    pub(crate) fn on_transactions_dropped(&mut self, ctx: &Context, id: PeerId) {
         let now = ctx.now();
         if let Some(peer) = ctx.peers.get(&id) {
             self.schedule.on_dropped(now, peer.key);
@@ -83,10 +84,10 @@ impl MempoolSyncDriver {
     }
 
     /// Handles the validation result of a mempool page.
-    pub(super) fn on_page_validated(
+    pub(crate) fn on_page_validated(
         &mut self,
         ctx: &mut Context,
-        gossip: &mut GossipRelay,
+        relay: &mut TransactionRelay,
         id: PeerId,
         misbehavior: Option<Misbehavior>,
         new: Vec<Arc<Transaction>>,
@@ -99,7 +100,7 @@ impl MempoolSyncDriver {
         }
         let now = ctx.now();
         for transaction in new.into_iter().take(MAX_ANNOUNCED_PER_PAGE) {
-            gossip.announce_transaction(now, transaction);
+            relay.announce(now, transaction);
         }
         if let Some(peer) = ctx.peers.get(&id) {
             self.schedule.on_page(peer.key, next);
@@ -108,14 +109,14 @@ impl MempoolSyncDriver {
 }
 
 /// Starts validating a page of a peer's mempool.
-pub(super) fn validate_page(ctx: &mut Context, id: PeerId, page: MempoolPage) {
+pub(crate) fn validate_page(ctx: &mut Context, id: PeerId, page: MempoolPage) {
     let mempool = ctx.mempool.clone();
     ctx.tasks
         .spawn(tx_validation::validate_mempool_page(mempool, id, page));
 }
 
 /// Builds the mempool page that follows `after`, of at most `budget` bytes. Blocking.
-pub(super) fn serve(
+pub(crate) fn serve(
     mempool: &MempoolHandle,
     after: Option<MempoolCursor>,
     budget: usize,

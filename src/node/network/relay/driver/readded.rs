@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use quarry_core::primitives::{Block, OutPoint};
 
-use super::context::Context;
-use super::task_result::TaskResult;
 use crate::mempool::MempoolHandle;
+use crate::network::context::Context;
+use crate::network::task_result::TaskResult;
 
 /// Maximum transactions of the disconnected blocks that are looked up: about two full blocks.
 const MAX_CANDIDATES: usize = 10_000;
@@ -22,7 +22,7 @@ const DELAY: Duration = Duration::from_secs(1);
 
 /// The transactions of recently disconnected blocks.
 #[derive(Default)]
-pub(super) struct ReaddedTransactions {
+pub(crate) struct ReaddedTransactions {
     /// The first input of each transaction, parents first. Unlike a txid, it needs no hashing.
     inputs: VecDeque<OutPoint>,
     due: Option<Duration>,
@@ -30,7 +30,7 @@ pub(super) struct ReaddedTransactions {
 
 impl ReaddedTransactions {
     /// Records a disconnected block. Its parent is disconnected after it.
-    pub(super) fn on_disconnected(&mut self, now: Duration, block: &Block) {
+    pub(crate) fn on_disconnected(&mut self, now: Duration, block: &Block) {
         for transaction in block.transactions.iter().skip(1).rev() {
             if let Some(input) = transaction.inputs.first() {
                 self.inputs.push_front(input.previous_output);
@@ -40,12 +40,12 @@ impl ReaddedTransactions {
         self.inputs.truncate(MAX_CANDIDATES);
     }
 
-    pub(super) const fn has_work(&self) -> bool {
+    pub(crate) const fn has_work(&self) -> bool {
         self.due.is_some()
     }
 
     /// Looks up the recorded transactions in the mempool, if that is due.
-    pub(super) fn look_up(&mut self, ctx: &mut Context, now: Duration) {
+    pub(crate) fn look_up(&mut self, ctx: &mut Context, now: Duration) {
         if self.due.take_if(|due| *due <= now).is_some() {
             let inputs = std::mem::take(&mut self.inputs);
             ctx.tasks

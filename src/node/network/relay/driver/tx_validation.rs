@@ -8,9 +8,9 @@ use quarry_core::consensus::RuleError;
 use quarry_core::primitives::Transaction;
 use quarry_core::util::log;
 
-use super::task_result::{BatchResult, Relay, TaskResult};
 use crate::mempool::{Accepted, MempoolHandle, RejectError, TxSource};
 use crate::network::peers::Misbehavior;
+use crate::network::task_result::{BatchResult, Relay, TaskResult};
 use crate::wire::{MempoolPage, decode_transaction_batch};
 
 /// Validates a gossiped transaction batch.
@@ -18,34 +18,27 @@ use crate::wire::{MempoolPage, decode_transaction_batch};
 /// A batch is relayed only if every transaction is valid. A peer that relays a transaction invalid
 /// in any chain state has therefore skipped validation and is penalized. State-dependent rejections
 /// are never penalized; we announce the accepted transactions in our own batch.
-pub(super) async fn validate_batch(
+pub(crate) async fn validate_batch(
     mempool: MempoolHandle,
     source: PeerId,
     id: MessageId,
     data: Vec<u8>,
 ) -> TaskResult {
     let bytes = data.len();
-    let transactions: Vec<_> = match decode_transaction_batch(&data) {
-        Ok(transactions) => transactions.into_iter().map(Arc::new).collect(),
+    let decoded = decode_transaction_batch(&data);
+    drop(data);
+    let result = match decoded {
+        Ok(batch) => submit(&mempool, source, batch.into_iter().map(Arc::new).collect()).await,
         Err(error) => {
             log::debug!(%error, "malformed transaction gossip");
-            return TaskResult::BatchValidated {
-                source,
-                id,
-                bytes,
-                result: BatchResult {
-                    is_early: false,
-                    relay: Relay::Reject,
-                    misbehavior: Some(Misbehavior::BadGossip),
-                    new: Vec::new(),
-                },
-            };
+            BatchResult {
+                is_early: false,
+                relay: Relay::Reject,
+                misbehavior: Some(Misbehavior::BadGossip),
+                new: Vec::new(),
+            }
         }
     };
-    drop(data);
-    let from = TxSource::Peer(source.to_string().into());
-    let results = mempool.submit_many(transactions.clone(), from).await;
-    let result = batch_result(transactions.into_iter().zip(results));
     TaskResult::BatchValidated {
         source,
         id,
@@ -56,32 +49,28 @@ pub(super) async fn validate_batch(
 
 /// Validates a page of a peer's mempool. As with gossip, a transaction that is invalid in any chain
 /// state is penalized.
-pub(super) async fn validate_mempool_page(
+pub(crate) async fn validate_mempool_page(
     mempool: MempoolHandle,
     source: PeerId,
     page: MempoolPage,
 ) -> TaskResult {
-    let transactions = page.transactions;
-    let from = TxSource::Peer(source.to_string().into());
-    let results = mempool.submit_many(transactions.clone(), from).await;
-    let MempoolSummary {
-        misbehavior, new, ..
-    } = summarize(transactions.into_iter().zip(results));
+    let result = submit(&mempool, source, page.transactions).await;
     TaskResult::MempoolPageValidated {
         source,
-        misbehavior,
-        new,
+        misbehavior: result.misbehavior,
+        new: result.new,
         next: page.next,
     }
 }
 
-/// A summary of the mempool's results for a peer's transactions.
-struct MempoolSummary {
-    /// Whether every transaction was accepted or already known.
-    all_valid: bool,
-    is_early: bool,
-    misbehavior: Option<Misbehavior>,
-    new: Vec<Arc<Transaction>>,
+async fn submit(
+    mempool: &MempoolHandle,
+    source: PeerId,
+    transactions: Vec<Arc<Transaction>>,
+) -> BatchResult {
+    let from = TxSource::Peer(source.to_string().into());
+    let results = mempool.submit_many(transactions.clone(), from).await;
+    batch_result(transactions.into_iter().zip(results))
 }
 
 /// Whether later blocks can make a rejected transaction valid. Orphans are retried by the mempool.
@@ -95,9 +84,9 @@ const fn is_premature(error: &RejectError) -> bool {
     )
 }
 
-fn summarize(
+fn batch_result(
     results: impl Iterator<Item = (Arc<Transaction>, Result<Accepted, RejectError>)>,
-) -> MempoolSummary {
+) -> BatchResult {
     let (mut all_valid, mut misbehavior) = (true, None);
     let (mut new, mut is_early) = (Vec::new(), false);
     for (transaction, result) in results {
@@ -114,23 +103,6 @@ fn summarize(
             }
         }
     }
-    MempoolSummary {
-        all_valid,
-        is_early,
-        misbehavior,
-        new,
-    }
-}
-
-fn batch_result(
-    results: impl Iterator<Item = (Arc<Transaction>, Result<Accepted, RejectError>)>,
-) -> BatchResult {
-    let MempoolSummary {
-        all_valid,
-        is_early,
-        misbehavior,
-        new,
-    } = summarize(results);
     let relay = match misbehavior {
         Some(_) => Relay::Reject,
         None if all_valid && !new.is_empty() => Relay::Accept,
@@ -145,7 +117,7 @@ fn batch_result(
 }
 
 /// Fetches the mempool transactions that were submitted locally.
-pub(super) async fn own_transactions(mempool: MempoolHandle) -> TaskResult {
+pub(crate) async fn own_transactions(mempool: MempoolHandle) -> TaskResult {
     TaskResult::OwnTransactions(mempool.local_transactions().await)
 }
 

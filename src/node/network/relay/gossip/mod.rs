@@ -1,14 +1,12 @@
 //! Gossipsub support that is independent of the event loop.
 //!
 //! - `settings`: topics, gossipsub configuration and peer scoring.
-//! - `outbox`: transaction batching and unpublished messages.
+//! - `outbox`: transaction batching.
 //! - `orphans`: block announcements that wait for their parent.
 //! - `recent`: recently gossiped blocks.
 //! - `validation_quota`: per-peer shares of validation capacity.
 //! - `deliveries`: which peers deliver messages, for the liveness check.
 //! - `no_ip_tracking`: hides peer IPs from gossipsub.
-//!
-//! Received messages are handled in `service::gossip`.
 
 mod deliveries;
 mod no_ip_tracking;
@@ -20,10 +18,10 @@ mod settings;
 mod tests;
 mod validation_quota;
 
-pub(super) use deliveries::{Delivery, drain_deliveries};
-pub(super) use no_ip_tracking::NoIpTracking;
-pub(super) use orphans::{Orphan, Orphans};
-pub(super) use outbox::{Outbox, Publication};
-pub(super) use recent::{Form, RecentBlocks};
-pub(super) use settings::{GossipBehaviour, MeshSize, Topics, build};
-pub(super) use validation_quota::ValidationQuota;
+pub(crate) use deliveries::{Delivery, drain_deliveries};
+pub(crate) use no_ip_tracking::NoIpTracking;
+pub(crate) use orphans::{Orphan, Orphans};
+pub(crate) use outbox::{Batch, Outbox};
+pub(crate) use recent::{Announcement, Form, RecentBlocks};
+pub(crate) use settings::{GossipBehaviour, MeshSize, Topics, build};
+pub(crate) use validation_quota::ValidationQuota;

@@ -1,16 +1,15 @@
-//! Outgoing gossip: batches transactions and holds messages that could not be published.
+//! Batches outgoing transactions, and holds the batches that could not be published.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quarry_core::primitives::{BlockHash, Encode, Transaction};
+use quarry_core::primitives::{Encode, Transaction};
 use quarry_core::util::log;
 
-use super::recent::Form;
 use super::settings::MAX_TRANSACTION_MESSAGE;
+use crate::wire::encode_transaction_batch;
 use crate::wire::limits::{BATCH_TARGET_BYTES, MAX_BATCH_TRANSACTIONS};
-use crate::wire::{BlockGossip, encode_transaction_batch};
 
 /// A batch is published this long after its first transaction was added, or when it is full.
 const BATCH_DELAY: Duration = Duration::from_millis(100);
@@ -26,48 +25,22 @@ const BATCH_OVERHEAD: usize = 64;
 /// rebroadcast later while they remain in the mempool.
 const MAX_HELD: usize = 64;
 
-/// A message to publish on a gossip topic.
-#[derive(Debug, Clone)]
-pub(crate) enum Publication {
-    /// A block announcement.
-    Block {
-        hash: BlockHash,
-        form: Form,
-        /// The encoded message.
-        data: Vec<u8>,
-    },
-    /// A batch of transactions.
-    Transactions {
-        transactions: Vec<Arc<Transaction>>,
-        /// The encoded message.
-        data: Vec<u8>,
-    },
+/// Transactions and their encoded message.
+#[derive(Debug)]
+pub(crate) struct Batch {
+    pub(crate) transactions: Vec<Arc<Transaction>>,
+    pub(crate) data: Vec<u8>,
 }
 
-impl Publication {
-    /// Encodes the announcement of the block with this hash.
-    pub(crate) fn block(hash: BlockHash, message: &BlockGossip) -> Self {
-        Self::Block {
-            hash,
-            form: Form::of(message),
-            data: message.encode(),
-        }
-    }
-
-    /// The same transactions in a message with other bytes. `None` for a block.
-    pub(crate) fn with_random_round(&self) -> Option<Self> {
-        let Self::Transactions { transactions, .. } = self else {
-            return None;
-        };
-        let round = getrandom::u32().ok()?;
-        Some(Self::Transactions {
-            data: encode_transaction_batch(transactions.iter().map(Arc::as_ref), round),
-            transactions: transactions.clone(),
-        })
+impl Batch {
+    /// Each `round` gives the same transactions other bytes.
+    pub(crate) fn new(transactions: Vec<Arc<Transaction>>, round: u32) -> Self {
+        let data = encode_transaction_batch(transactions.iter().map(Arc::as_ref), round);
+        Self { transactions, data }
     }
 }
 
-/// Transaction batches and block announcements that have not been published yet.
+/// Transaction batches that have not been published yet.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     batch: Vec<Arc<Transaction>>,
@@ -77,10 +50,8 @@ pub(crate) struct Outbox {
     /// Number of consecutive small batches.
     small_batches: u32,
     last_added: Duration,
-    ready: VecDeque<Publication>,
+    ready: VecDeque<Batch>,
     round: u32,
-    /// The latest unpublished block. Older blocks are not worth a retry.
-    held_block: Option<Publication>,
     held: VecDeque<Vec<Arc<Transaction>>>,
 }
 
@@ -133,7 +104,7 @@ impl Outbox {
     }
 
     /// Returns the batches that are full or due.
-    pub(crate) fn take_ready(&mut self, now: Duration) -> VecDeque<Publication> {
+    pub(crate) fn take_ready(&mut self, now: Duration) -> VecDeque<Batch> {
         if self.due.is_some_and(|due| due <= now) {
             if self.batch.len() < SMALL_BATCH {
                 self.small_batches = self.small_batches.saturating_add(1);
@@ -145,22 +116,12 @@ impl Outbox {
         std::mem::take(&mut self.ready)
     }
 
-    /// Holds a message that could not be published, to retry when a peer subscribes.
-    pub(crate) fn hold(&mut self, publication: Publication) {
-        match publication {
-            Publication::Block { .. } => self.held_block = Some(publication),
-            Publication::Transactions { transactions, .. } => {
-                if self.held.len() >= MAX_HELD {
-                    self.held.pop_front();
-                }
-                self.held.push_back(transactions);
-            }
+    /// Holds a batch that could not be published, to retry when a peer subscribes.
+    pub(crate) fn hold(&mut self, batch: Batch) {
+        if self.held.len() >= MAX_HELD {
+            self.held.pop_front();
         }
-    }
-
-    /// Takes the block announcement held by [`Self::hold`].
-    pub(crate) fn take_held_block(&mut self) -> Option<Publication> {
-        self.held_block.take()
+        self.held.push_back(batch.transactions);
     }
 
     /// Keeps only the held transactions that match `keep`.
@@ -181,11 +142,7 @@ impl Outbox {
         self.batch_bytes = 0;
         let batch = std::mem::take(&mut self.batch);
         if !batch.is_empty() {
-            let data = encode_transaction_batch(batch.iter().map(Arc::as_ref), self.round);
-            self.ready.push_back(Publication::Transactions {
-                transactions: batch,
-                data,
-            });
+            self.ready.push_back(Batch::new(batch, self.round));
         }
     }
 }
@@ -214,17 +171,12 @@ mod tests {
         })
     }
 
-    fn sizes(publications: &VecDeque<Publication>) -> Vec<usize> {
-        publications
-            .iter()
-            .map(|publication| match publication {
-                Publication::Transactions { data, .. } => {
-                    assert!(data.len() <= MAX_TRANSACTION_MESSAGE);
-                    decode_transaction_batch(data).unwrap().len()
-                }
-                Publication::Block { .. } => panic!("no block was added"),
-            })
-            .collect()
+    fn sizes(batches: &VecDeque<Batch>) -> Vec<usize> {
+        let size = |batch: &Batch| {
+            assert!(batch.data.len() <= MAX_TRANSACTION_MESSAGE);
+            decode_transaction_batch(&batch.data).unwrap().len()
+        };
+        batches.iter().map(size).collect()
     }
 
     #[test]
@@ -289,22 +241,11 @@ mod tests {
     }
 
     #[test]
-    fn held_batches_are_bounded_and_only_the_latest_block_is_kept() {
+    fn held_batches_are_bounded() {
         let mut outbox = Outbox::default();
         for i in 0..200 {
-            outbox.hold(Publication::Transactions {
-                transactions: vec![transaction(usize::from(i), 10)],
-                data: Vec::new(),
-            });
-            outbox.hold(Publication::Block {
-                hash: BlockHash::from_bytes([i; 32]),
-                form: Form::Whole,
-                data: vec![i],
-            });
+            outbox.hold(Batch::new(vec![transaction(i, 10)], 0));
         }
-        let block = outbox.take_held_block();
-        assert!(matches!(block, Some(Publication::Block { data, .. }) if data == [199]));
-        assert!(outbox.take_held_block().is_none());
         assert_eq!(outbox.held.len(), MAX_HELD);
         outbox.rebroadcast(ms(0), std::iter::empty());
         assert!(!outbox.has_held());
@@ -315,10 +256,7 @@ mod tests {
     fn held_transactions_can_be_withdrawn() {
         let mut outbox = Outbox::default();
         let (kept, replaced) = (transaction(1, 10), transaction(2, 10));
-        outbox.hold(Publication::Transactions {
-            transactions: vec![replaced, Arc::clone(&kept)],
-            data: Vec::new(),
-        });
+        outbox.hold(Batch::new(vec![replaced, Arc::clone(&kept)], 0));
         outbox.retain_held(|transaction| *transaction == *kept);
         outbox.rebroadcast(ms(0), std::iter::empty());
         assert_eq!(sizes(&outbox.take_ready(ms(1_000))), [1]);
@@ -331,15 +269,12 @@ mod tests {
         let mut outbox = Outbox::default();
         outbox.add(ms(0), transaction(1, 10));
         let first = outbox.take_ready(ms(1_000)).remove(0).unwrap();
-        let Publication::Transactions { data, .. } = &first else {
-            panic!("no block was added");
-        };
-        let before = data.clone();
+        let before = first.data.clone();
         outbox.hold(first);
         let own = [transaction(1, 10), transaction(2, 10)];
         outbox.rebroadcast(ms(1_000), own.iter());
         let again = outbox.take_ready(ms(2_000));
         assert_eq!(sizes(&again), [2], "each transaction once");
-        assert!(matches!(&again[0], Publication::Transactions { data, .. } if *data != before));
+        assert_ne!(again[0].data, before);
     }
 }

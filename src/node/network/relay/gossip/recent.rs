@@ -30,6 +30,21 @@ pub(crate) enum Form {
     Header,
 }
 
+/// The encoded announcement of a block.
+#[derive(Debug)]
+pub(crate) struct Announcement {
+    pub(crate) hash: BlockHash,
+    pub(crate) form: Form,
+    pub(crate) data: Vec<u8>,
+}
+
+impl Announcement {
+    pub(crate) fn new(hash: BlockHash, message: &BlockGossip) -> Self {
+        let (form, data) = (Form::of(message), message.encode());
+        Self { hash, form, data }
+    }
+}
+
 impl Form {
     /// The form of an announcement.
     pub(crate) fn of(message: &BlockGossip) -> Self {

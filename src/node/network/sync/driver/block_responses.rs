@@ -16,7 +16,7 @@ const MIN_SCAN_BLOCKS: usize = if cfg!(test) { 2 } else { 16 };
 
 /// Builds a response of at most `budget` bytes, hints included, but with at least one block if any
 /// is found. Stored invalid blocks are skipped, because the peer would penalize us for them.
-pub(super) fn build(
+pub(crate) fn build(
     reader: &ChainReader,
     hashes: &[BlockHash],
     version: Version,
@@ -93,7 +93,7 @@ fn stored_hints(reader: &ChainReader, hash: &BlockHash) -> Vec<u8> {
 }
 
 /// Decodes a response and prepares its blocks for the chain. `source` answers for their hints.
-pub(super) fn decode(
+pub(crate) fn decode(
     spec: &ChainSpec,
     version: Version,
     bytes: Vec<u8>,
@@ -130,9 +130,9 @@ fn malformed(error: impl std::fmt::Display) -> RequestFailure {
 mod tests {
     use quarry_core::primitives::{Block, Encode};
 
-    use super::super::context::response_bytes;
     use super::*;
     use crate::chain::testing::{TestChain, coinbase_coin, pay};
+    use crate::network::context::response_bytes;
     use crate::wire::Protocol;
 
     /// A chain whose last three blocks have one, no and one signature.

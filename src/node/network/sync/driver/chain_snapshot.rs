@@ -22,7 +22,7 @@ const ONE_HASH: Work = {
 
 /// Produces [`ChainSnapshot`]s. Shared between the event loop and its background tasks.
 #[derive(Debug)]
-pub(super) struct SnapshotSource {
+pub(crate) struct SnapshotSource {
     /// Minimum chain work; chains with less are never stored.
     minimum: Work,
     /// Secret salt for presync commitments.
@@ -36,7 +36,7 @@ pub(super) struct SnapshotSource {
 
 impl SnapshotSource {
     /// Creates a source with no candidate tips. `salt` must be random.
-    pub(super) fn new(minimum: Work, salt: [u8; 32]) -> Self {
+    pub(crate) fn new(minimum: Work, salt: [u8; 32]) -> Self {
         Self {
             minimum,
             salt,
@@ -46,24 +46,26 @@ impl SnapshotSource {
     }
 
     /// Replaces the candidate tips. Returns whether they changed.
-    pub(super) fn set_tips(&self, tips: CandidateTips) -> bool {
+    pub(crate) fn set_tips(&self, tips: CandidateTips) -> bool {
         let mut known = lock(&self.tips);
         let changed = *known != tips;
         *known = tips;
         changed
     }
 
-    /// Adds a tip that a peer has just proven, so that the next snapshot includes it before sync
-    /// has processed the result.
-    pub(super) fn add_tip(&self, end: BlockHash) {
+    /// Returns the valid chain up to `end`, which a peer has just proven, and adds it to the tips, so
+    /// that the next snapshot includes it before sync has processed the result.
+    pub(crate) fn add_chain(&self, reader: &ChainReader, end: &BlockHash) -> Option<PeerStatus> {
+        let chain = chain_up_to(reader, end)?;
         let mut known = lock(&self.tips);
-        if let Err(place) = known.had.binary_search(&end) {
-            known.had.insert(place, end);
+        if let Err(place) = known.had.binary_search(end) {
+            known.had.insert(place, *end);
         }
+        Some(chain)
     }
 
     /// Takes a snapshot of the chain. Blocking.
-    pub(super) fn read(&self, reader: &ChainReader) -> ChainSnapshot {
+    pub(crate) fn read(&self, reader: &ChainReader) -> ChainSnapshot {
         let mut stamp = lock(&self.stamp);
         *stamp += 1;
         let tips = lock(&self.tips).clone();
@@ -113,7 +115,7 @@ impl SnapshotSource {
 
     /// Selects the headers that may be stored: their chain must exceed `min_work` and reach the
     /// configured minimum chain work. Blocking.
-    pub(super) fn check_headers_work(
+    pub(crate) fn check_headers_work(
         &self,
         reader: &ChainReader,
         now: u64,
@@ -148,7 +150,7 @@ impl SnapshotSource {
 
     /// Whether a valid header's block should be relayed: its parent is not far behind our tip and
     /// has the minimum chain work.
-    pub(super) fn should_relay(&self, reader: &ChainReader, header: &BlockHeader) -> bool {
+    pub(crate) fn should_relay(&self, reader: &ChainReader, header: &BlockHeader) -> bool {
         let work_of = |hash: &BlockHash| reader.header_info(hash).map(|info| info.chainwork);
         let oldest = reader.hash_at(min_relay_height(reader.tip().height));
         let min_work = oldest.as_ref().and_then(work_of);
@@ -157,7 +159,7 @@ impl SnapshotSource {
 }
 
 /// Whether a valid header's chain has more work than the active chain.
-pub(super) fn exceeds_tip_work(reader: &ChainReader, header: &BlockHeader) -> bool {
+pub(crate) fn exceeds_tip_work(reader: &ChainReader, header: &BlockHeader) -> bool {
     let parent = reader.header_info(&header.prev_block);
     let own = header.bits.to_target().ok().map(|target| target.work());
     let whole = parent.zip(own);
@@ -166,7 +168,7 @@ pub(super) fn exceeds_tip_work(reader: &ChainReader, header: &BlockHeader) -> bo
 }
 
 /// The chain that ends at `hash`, if that header is known and not marked invalid.
-pub(super) fn chain_up_to(reader: &ChainReader, hash: &BlockHash) -> Option<PeerStatus> {
+pub(crate) fn chain_up_to(reader: &ChainReader, hash: &BlockHash) -> Option<PeerStatus> {
     let is_valid = |info: &HeaderInfo| !info.is_invalid;
     let info = reader.header_info(hash).filter(is_valid)?;
     Some(PeerStatus {
@@ -185,11 +187,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 mod tests {
     use std::sync::Arc;
 
-    use super::super::task_result::TaskResult;
     use super::super::validation::validate_headers;
     use super::*;
     use crate::chain::testing::TestChain;
-    use crate::network::sync::{HeadersValidationResult, PeerKey};
+    use crate::network::sync::{HeadersValidationResult, PeerKey, SyncEvent};
+    use crate::network::task_result::TaskResult;
 
     fn tips(had: &[BlockHash]) -> CandidateTips {
         CandidateTips {
@@ -254,7 +256,7 @@ mod tests {
         assert_eq!(snapshot.missing, [(1, b[0].hash()), (2, b[1].hash())]);
         assert!(snapshot.stamp > alone.stamp);
 
-        source.add_tip(c[2].hash());
+        source.add_chain(chain.reader(), &c[2].hash());
         assert_eq!(source.read(chain.reader()).missing.len(), 3);
         // No peer delivers c1, so chain b is the best available.
         let had = vec![b[1].hash(), c[2].hash()];
@@ -298,12 +300,12 @@ mod tests {
             let snapshot = Arc::clone(&source);
             let call = validate_headers(handle, snapshot, PeerKey(1), headers, min_work, None);
             match runtime.block_on(call) {
-                TaskResult::HeadersValidated {
+                TaskResult::Validated(SyncEvent::HeadersValidated {
                     result,
                     presync,
                     has,
                     ..
-                } => (result, presync.is_some(), has),
+                }) => (result, presync.is_some(), has),
                 other => panic!("unexpected {other:?}"),
             }
         };

@@ -14,14 +14,14 @@ type Job = Box<dyn FnOnce() + Send>;
 
 /// Runs jobs one after another. The caller must bound their number.
 #[derive(Default)]
-pub(super) struct Decoder {
+pub(crate) struct Decoder {
     jobs: Option<Sender<Job>>,
 }
 
 impl Decoder {
     /// Queues `job`, and starts the thread if necessary. The receiver fails if the thread cannot
     /// start or has panicked.
-    pub(super) fn run<T: Send + 'static>(
+    pub(crate) fn run<T: Send + 'static>(
         &mut self,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> oneshot::Receiver<T> {
@@ -35,7 +35,7 @@ impl Decoder {
     }
 
     /// Lets the thread exit after the queued jobs.
-    pub(super) fn release(&mut self) {
+    pub(crate) fn release(&mut self) {
         self.jobs = None;
     }
 }

@@ -19,13 +19,13 @@ struct Entry {
 /// The [`HintSource`] of each peer that we have downloaded from, most recently used first. Entries
 /// outlive connections: a peer's blocks may be verified after it has left, and it may reconnect.
 #[derive(Default)]
-pub(super) struct HintSources {
+pub(crate) struct HintSources {
     entries: VecDeque<Entry>,
 }
 
 impl HintSources {
     /// Returns the source for `peer`'s hints, creating it if necessary.
-    pub(super) fn of(&mut self, peer: PeerId) -> HintSource {
+    pub(crate) fn of(&mut self, peer: PeerId) -> HintSource {
         let index = self.entries.iter().position(|entry| entry.peer == peer);
         let known = index.and_then(|index| self.entries.remove(index));
         let entry = known.unwrap_or_else(|| Entry {
@@ -40,7 +40,7 @@ impl HintSources {
     }
 
     /// Returns the peers whose source has failed since the last call.
-    pub(super) fn take_failed(&mut self) -> Vec<PeerId> {
+    pub(crate) fn take_failed(&mut self) -> Vec<PeerId> {
         let mut failed = Vec::new();
         for entry in &mut self.entries {
             if !entry.is_reported && entry.source.has_failed() {

@@ -1,5 +1,12 @@
 //! Drives the chain sync state machine: performs its requests and validations.
 
+pub(crate) mod block_responses;
+mod chain_snapshot;
+mod decoder;
+mod hint_sources;
+pub(crate) mod startup;
+mod validation;
+
 use std::sync::Arc;
 
 use libp2p::{PeerId, identify};
@@ -7,23 +14,23 @@ use quarry_core::primitives::{Block, BlockHash};
 use quarry_core::util::log;
 use tokio::sync::oneshot;
 
-use super::block_responses;
-use super::chain_snapshot::SnapshotSource;
-use super::context::{Context, Effect, Outgoing};
-use super::decoder::Decoder;
-use super::hint_sources::HintSources;
-use super::task_result::TaskResult;
-use super::validation::{self, SubmitOrder};
 use crate::chain::PreparedBlock;
 use crate::network::SyncProgress;
 use crate::network::behaviour::protocol_id;
+use crate::network::context::{Context, Effect, Outgoing};
 use crate::network::peers::Misbehavior;
 use crate::network::req_resp::{Reply, Version};
 use crate::network::sync::{
     BlocksResponse, ChainSnapshot, PeerChains, PeerKey, Reconstructing, RequestFailure, RequestId,
     Sync, SyncAction, SyncEvent, SyncMisbehavior,
 };
+use crate::network::task_result::TaskResult;
 use crate::wire::{HeadersRequest, Protocol, Request, Response};
+pub(crate) use chain_snapshot::{SnapshotSource, chain_up_to, exceeds_tip_work};
+use decoder::Decoder;
+use hint_sources::HintSources;
+use validation::SubmitOrder;
+pub(crate) use validation::{block_result, headers_result, with_snapshot};
 
 /// Blocks at which a validation task is full. A task reports its results together, so a task with
 /// all submitted blocks would let the chain run idle before sync submits more.
@@ -31,18 +38,24 @@ const TASK_BLOCKS: usize = 512;
 /// Bytes at which a validation task is full.
 const TASK_BYTES: usize = 256 << 10;
 
+/// The state of the task that takes a new chain snapshot.
+#[derive(PartialEq)]
+enum Refresh {
+    Idle,
+    Running,
+    /// The chain has changed since the running task started, so another must follow.
+    Outdated,
+}
+
 /// Owns the sync state machine and keeps it supplied with chain snapshots.
-pub(super) struct SyncDriver {
-    pub(super) machine: Sync,
+pub(crate) struct SyncDriver {
+    pub(crate) machine: Sync,
     source: Arc<SnapshotSource>,
-    /// Whether a snapshot is being taken.
-    is_reading: bool,
-    /// Whether the chain has changed since that snapshot was started.
-    is_stale: bool,
+    refresh: Refresh,
     /// Resolves when the latest batch of blocks has been submitted, so that the next can follow.
     blocks_sent: Option<oneshot::Receiver<()>>,
     /// Blocks that the current sync has downloaded.
-    pub(super) downloaded: usize,
+    downloaded: usize,
     hint_sources: HintSources,
     decoder: Decoder,
     /// The chain's count of manual validity changes that the state machine knows of.
@@ -51,12 +64,11 @@ pub(super) struct SyncDriver {
 
 impl SyncDriver {
     /// `first` must be a snapshot taken from `source`.
-    pub(super) fn new(first: ChainSnapshot, source: Arc<SnapshotSource>) -> Self {
+    pub(crate) fn new(first: ChainSnapshot, source: Arc<SnapshotSource>) -> Self {
         Self {
             machine: Sync::new(first),
             source,
-            is_reading: false,
-            is_stale: false,
+            refresh: Refresh::Idle,
             blocks_sent: None,
             downloaded: 0,
             hint_sources: HintSources::default(),
@@ -65,7 +77,7 @@ impl SyncDriver {
         }
     }
 
-    pub(super) fn chains(&self, ctx: &Context) -> PeerChains {
+    pub(crate) fn chains(&self, ctx: &Context) -> PeerChains {
         let is_trusted = |key| ctx.peers.by_key(key).is_some_and(|id| ctx.is_trusted(&id));
         PeerChains {
             is_connecting: ctx.startup.is_some(),
@@ -73,7 +85,7 @@ impl SyncDriver {
         }
     }
 
-    pub(super) fn progress(&self, ctx: &Context) -> SyncProgress {
+    pub(crate) fn progress(&self, ctx: &Context) -> SyncProgress {
         SyncProgress::of(
             ctx.chain.reader(),
             self.chains(ctx),
@@ -82,12 +94,12 @@ impl SyncDriver {
     }
 
     /// Whether a sync is running, or the next snapshot may start one.
-    pub(super) fn is_busy(&self) -> bool {
-        self.is_reading || self.machine.is_syncing()
+    pub(crate) fn is_busy(&self) -> bool {
+        self.refresh != Refresh::Idle || self.machine.is_syncing()
     }
 
     /// Feeds an event to the state machine and performs its actions.
-    pub(super) fn handle(&mut self, ctx: &mut Context, event: SyncEvent) {
+    pub(crate) fn handle(&mut self, ctx: &mut Context, event: SyncEvent) {
         self.check_validity_changes(ctx);
         let actions = self.machine.on_event(ctx.now(), event);
         self.apply(ctx, actions);
@@ -107,13 +119,13 @@ impl SyncDriver {
     }
 
     /// Passes on the blocks that are being reconstructed from compact blocks.
-    pub(super) fn set_reconstructions(&mut self, ctx: &mut Context, list: Vec<Reconstructing>) {
+    pub(crate) fn set_reconstructions(&mut self, ctx: &mut Context, list: Vec<Reconstructing>) {
         let actions = self.machine.set_reconstructions(ctx.now(), list);
         self.perform(ctx, actions);
     }
 
     /// Runs the state machine's timers, and logs the peers whose hints have turned out wrong.
-    pub(super) fn tick(&mut self, ctx: &mut Context) {
+    pub(crate) fn tick(&mut self, ctx: &mut Context) {
         self.check_validity_changes(ctx);
         let actions = self.machine.on_tick(ctx.now());
         self.apply(ctx, actions);
@@ -128,7 +140,7 @@ impl SyncDriver {
     }
 
     /// Handles `peer`'s response to one of the state machine's requests.
-    pub(super) fn on_response(
+    pub(crate) fn on_response(
         &mut self,
         ctx: &mut Context,
         peer: PeerId,
@@ -162,7 +174,7 @@ impl SyncDriver {
     }
 
     /// Completes [`Self::on_response`] for a blocks response.
-    pub(super) fn on_blocks(
+    pub(crate) fn on_blocks(
         &mut self,
         ctx: &mut Context,
         request: RequestId,
@@ -179,7 +191,7 @@ impl SyncDriver {
     }
 
     /// Reports a failed request to the state machine.
-    pub(super) fn on_request_failed(
+    pub(crate) fn on_request_failed(
         &mut self,
         ctx: &mut Context,
         request: RequestId,
@@ -189,22 +201,45 @@ impl SyncDriver {
     }
 
     /// Takes a new chain snapshot in the background, after the one that is in progress.
-    pub(super) fn refresh_snapshot(&mut self, ctx: &mut Context) {
-        self.is_stale = std::mem::replace(&mut self.is_reading, true);
-        if self.is_stale {
+    pub(crate) fn refresh_snapshot(&mut self, ctx: &mut Context) {
+        if self.refresh != Refresh::Idle {
+            self.refresh = Refresh::Outdated;
             return;
         }
+        self.refresh = Refresh::Running;
         let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
-        ctx.tasks.spawn(validation::refresh(chain, snapshots));
+        ctx.tasks
+            .spawn(with_snapshot(chain, snapshots, TaskResult::Snapshot));
     }
 
     /// Handles a snapshot requested by [`Self::refresh_snapshot`].
-    pub(super) fn on_snapshot(&mut self, ctx: &mut Context, snapshot: ChainSnapshot) {
-        self.is_reading = false;
+    pub(crate) fn on_snapshot(&mut self, ctx: &mut Context, snapshot: ChainSnapshot) {
+        let was = std::mem::replace(&mut self.refresh, Refresh::Idle);
         self.handle(ctx, SyncEvent::Snapshot(snapshot));
-        if self.is_stale {
+        // Handling the snapshot may have started the next task already.
+        if was == Refresh::Outdated && self.refresh == Refresh::Idle {
             self.refresh_snapshot(ctx);
         }
+        ctx.emit(Effect::PublishStatus);
+    }
+
+    /// Handles the result of a validation task.
+    pub(crate) fn on_validated(&mut self, ctx: &mut Context, event: SyncEvent) {
+        if let SyncEvent::BlocksValidated { results, snapshot } = &event {
+            let (blocks, tip) = (results.len(), snapshot.tip_height);
+            log::debug!(blocks, tip, "blocks validated");
+            self.downloaded += blocks;
+        } else if let SyncEvent::HeadersValidated {
+            peer,
+            result,
+            snapshot,
+            ..
+        } = &event
+        {
+            let best = snapshot.best_header_height;
+            log::debug!(?peer, verdict = ?result, best, "headers validated");
+        }
+        self.handle(ctx, event);
         ctx.emit(Effect::PublishStatus);
     }
 
@@ -303,7 +338,7 @@ impl SyncDriver {
 
 /// Records whether a peer serves signature hints. Until it has identified itself, we request blocks
 /// in version 1.
-pub(super) fn on_identify(ctx: &mut Context, id: &PeerId, info: &identify::Info) {
+pub(crate) fn on_identify(ctx: &mut Context, id: &PeerId, info: &identify::Info) {
     let hinted = protocol_id(&ctx.network.chain_id, Protocol::Blocks, Version::V2);
     if let Some(peer) = ctx.peers.get_mut(id) {
         peer.serves_hints = info.protocols.contains(&hinted);

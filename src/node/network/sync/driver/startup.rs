@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 
-use super::context::Context;
+use crate::network::context::Context;
 use crate::network::limits::{DIAL_TIMEOUT, HANDSHAKE_TIMEOUT};
 use crate::network::peers::{Dialer, Peer};
 
@@ -16,18 +16,8 @@ const MDNS_TIME: Duration = Duration::from_millis(1500);
 /// How long a peer that has rejected us counts as running. This exceeds the delay of the next dial.
 const REJECTION_MEMORY: Duration = Duration::from_secs(15);
 
-/// The state of the wait. It is dropped when the wait ends.
-#[derive(Debug, Default)]
-pub(super) struct Startup {
-    /// Whether the node has configured peers, or is a replica of the Compose file.
-    pub(super) is_joining: bool,
-    pub(super) expects_peers: bool,
-    /// When a peer of the network to join last rejected us, and its address.
-    pub(super) rejection: Option<(Duration, String)>,
-}
-
 /// Ends the wait, unless a peer may still report or deliver a better chain.
-pub(super) fn update(ctx: &mut Context, dialer: &Dialer, is_syncing: bool) {
+pub(crate) fn update(ctx: &mut Context, dialer: &Dialer, is_syncing: bool) {
     let Some(mut startup) = ctx.startup.take() else {
         return;
     };

@@ -1,57 +1,43 @@
-//! Background tasks that validate headers and blocks.
-//!
-//! This file and `tx_validation` are the only places that map chain and mempool errors to peer
-//! misbehavior. Each mapping is one exhaustive match.
+//! Background tasks that submit downloaded headers and blocks to the chain, and classify its errors.
 
 use std::sync::Arc;
 
-use libp2p::PeerId;
-use libp2p::gossipsub::MessageId;
 use quarry_core::consensus::{RuleError, check_header_context_free};
-use quarry_core::primitives::{Block, BlockHeader, Work};
+use quarry_core::primitives::{BlockHeader, Work};
 use quarry_core::util::log;
 use tokio::sync::oneshot;
 
-use super::chain_snapshot::{SnapshotSource, chain_up_to};
-use super::task_result::{AnnouncementResult, TaskResult};
+use super::chain_snapshot::SnapshotSource;
 use crate::chain::{
     BlockAccepted, ChainHandle, ChainReader, HeaderInfo, PreparedBlock, SubmitError,
 };
-use crate::network::gossip::Form;
-use crate::network::peers::Misbehavior;
 use crate::network::sync::{
     BlockValidationResult, ChainSnapshot, HeadersPresync, HeadersValidationResult, PeerKey,
-    PresyncError,
+    PresyncError, SyncEvent,
 };
-use crate::wire::limits::MAX_HEADERS;
-use crate::wire::{BlockGossip, HeadersRequest, Response};
+use crate::network::task_result::TaskResult;
 
-/// Runs [`SnapshotSource::read`] on a blocking thread, unless it needs only a few lookups because
-/// the node has all blocks but one.
-async fn read_snapshot(
-    chain: &ChainHandle,
+/// Ends a task with the `result` of a new chain snapshot. That is taken on a blocking thread, unless
+/// it needs only a few lookups because the node has all blocks but one.
+pub(crate) async fn with_snapshot(
+    chain: ChainHandle,
     snapshots: Arc<SnapshotSource>,
-) -> Result<ChainSnapshot, String> {
+    result: impl FnOnce(ChainSnapshot) -> TaskResult,
+) -> TaskResult {
     let reader = chain.reader().clone();
     let (best, tip) = (reader.best_header(), reader.tip().hash);
     let is_next = |info: HeaderInfo| info.header.prev_block == tip;
     if best.hash == tip || reader.header_info(&best.hash).is_some_and(is_next) {
-        return Ok(snapshots.read(&reader));
+        return result(snapshots.read(&reader));
     }
-    tokio::task::spawn_blocking(move || snapshots.read(&reader))
-        .await
-        .map_err(|error| error.to_string())
-}
-
-/// Takes a new chain snapshot.
-pub(super) async fn refresh(chain: ChainHandle, snapshots: Arc<SnapshotSource>) -> TaskResult {
-    read_snapshot(&chain, snapshots)
-        .await
-        .map_or_else(TaskResult::ChainStopped, TaskResult::Snapshot)
+    match tokio::task::spawn_blocking(move || snapshots.read(&reader)).await {
+        Ok(snapshot) => result(snapshot),
+        Err(error) => TaskResult::ChainStopped(error.to_string()),
+    }
 }
 
 /// Submits to the chain those headers that have proven enough work.
-pub(super) async fn validate_headers(
+pub(crate) async fn validate_headers(
     chain: ChainHandle,
     snapshots: Arc<SnapshotSource>,
     peer: PeerKey,
@@ -84,20 +70,15 @@ pub(super) async fn validate_headers(
         }
         Err(result) => (result, None),
     };
-    let has = last.and_then(|hash| chain_up_to(chain.reader(), &hash));
-    if let Some(has) = &has {
-        snapshots.add_tip(has.best_hash);
-    }
-    match read_snapshot(&chain, snapshots).await {
-        Ok(snapshot) => TaskResult::HeadersValidated {
-            peer,
-            result,
-            presync,
-            has,
-            snapshot,
-        },
-        Err(error) => TaskResult::ChainStopped(error),
-    }
+    let has = last.and_then(|hash| snapshots.add_chain(chain.reader(), &hash));
+    let event = |snapshot| SyncEvent::HeadersValidated {
+        peer,
+        result,
+        presync,
+        has,
+        snapshot,
+    };
+    with_snapshot(chain, snapshots, |it| TaskResult::Validated(event(it))).await
 }
 
 /// Removes the headers from the first one that is dated too far in the future, so that those before
@@ -144,17 +125,17 @@ fn presync_result(error: PresyncError) -> HeadersValidationResult {
 /// Orders calls to [`validate_blocks`], while letting one call submit its blocks as the previous
 /// call awaits its results.
 #[derive(Debug)]
-pub(super) struct SubmitOrder {
+pub(crate) struct SubmitOrder {
     /// Resolves when the previous call has submitted its blocks or ended.
-    pub(super) before: Option<oneshot::Receiver<()>>,
+    pub(crate) before: Option<oneshot::Receiver<()>>,
     /// Dropped to release the next call.
-    pub(super) sent: oneshot::Sender<()>,
+    pub(crate) sent: oneshot::Sender<()>,
 }
 
 /// Submits blocks in order without awaiting each result, so that the chain can batch their writes,
-/// also with the next call's if `more` is set. Reports results up to the first failure. Later
+/// also with the next call's if `in_batches` is set. Reports results up to the first failure. Later
 /// blocks fail with it, or stay stored on their branch.
-pub(super) async fn validate_blocks(
+pub(crate) async fn validate_blocks(
     chain: ChainHandle,
     snapshots: Arc<SnapshotSource>,
     blocks: Vec<PreparedBlock>,
@@ -176,7 +157,7 @@ pub(super) async fn validate_blocks(
     }
     drop(order.sent);
     for (hash, reply) in pending {
-        let result = match block_result_of(reply.wait().await) {
+        let result = match block_result(reply.wait().await) {
             Ok(result) => result,
             Err(gone) => return TaskResult::ChainStopped(gone),
         };
@@ -185,23 +166,12 @@ pub(super) async fn validate_blocks(
             break;
         }
     }
-    match read_snapshot(&chain, snapshots).await {
-        Ok(snapshot) => TaskResult::BlocksValidated { results, snapshot },
-        Err(error) => TaskResult::ChainStopped(error),
-    }
-}
-
-fn block_result_of(
-    reply: Result<BlockAccepted, SubmitError>,
-) -> Result<BlockValidationResult, String> {
-    match reply {
-        Ok(_) => Ok(BlockValidationResult::Accepted),
-        Err(error) => block_result(&error).ok_or_else(|| error.to_string()),
-    }
+    let event = |snapshot| SyncEvent::BlocksValidated { results, snapshot };
+    with_snapshot(chain, snapshots, |it| TaskResult::Validated(event(it))).await
 }
 
 /// Returns `None` if the chain has stopped.
-fn headers_result(error: &SubmitError) -> Option<HeadersValidationResult> {
+pub(crate) fn headers_result(error: &SubmitError) -> Option<HeadersValidationResult> {
     Some(match error {
         SubmitError::Invalid(_) => HeadersValidationResult::Invalid,
         SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => {
@@ -215,9 +185,14 @@ fn headers_result(error: &SubmitError) -> Option<HeadersValidationResult> {
     })
 }
 
-/// Returns `None` if the chain has stopped.
-fn block_result(error: &SubmitError) -> Option<BlockValidationResult> {
-    Some(match error {
+/// An error means that the chain has stopped.
+pub(crate) fn block_result(
+    reply: Result<BlockAccepted, SubmitError>,
+) -> Result<BlockValidationResult, String> {
+    let Err(error) = reply else {
+        return Ok(BlockValidationResult::Accepted);
+    };
+    Ok(match error {
         SubmitError::Invalid(_) | SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => {
             BlockValidationResult::Invalid
         }
@@ -225,143 +200,6 @@ fn block_result(error: &SubmitError) -> Option<BlockValidationResult> {
         SubmitError::Future { .. } => BlockValidationResult::Future,
         SubmitError::Mutated(_) => BlockValidationResult::Mutated,
         SubmitError::UnknownBlock(_) => BlockValidationResult::OurFault,
-        SubmitError::Stopped | SubmitError::Storage(_) => return None,
+        SubmitError::Stopped | SubmitError::Storage(_) => return Err(error.to_string()),
     })
-}
-
-/// Performs the checks needed before relaying a block announcement: its encoding, the header rules
-/// and, for a full block, the merkle root.
-pub(super) async fn check_announcement(
-    chain: ChainHandle,
-    snapshots: Arc<SnapshotSource>,
-    source: PeerId,
-    id: MessageId,
-    data: Vec<u8>,
-) -> TaskResult {
-    let outcome = match check_block_message(&chain, &snapshots, &data) {
-        Ok(outcome) => outcome,
-        Err(gone) => return TaskResult::ChainStopped(gone),
-    };
-    TaskResult::AnnouncementChecked {
-        source,
-        id,
-        outcome,
-    }
-}
-
-fn check_block_message(
-    chain: &ChainHandle,
-    snapshots: &SnapshotSource,
-    data: &[u8],
-) -> Result<AnnouncementResult, String> {
-    let message = match BlockGossip::decode(data) {
-        Ok(message) => message,
-        Err(error) => {
-            log::debug!(%error, "malformed block gossip");
-            return Ok(AnnouncementResult::Bad(Misbehavior::BadGossip));
-        }
-    };
-    if let BlockGossip::Whole(block) = &message {
-        let (root, mutated) = block.compute_merkle_root();
-        if mutated || root != block.header.merkle_root {
-            return Ok(AnnouncementResult::Bad(Misbehavior::BadGossip));
-        }
-    }
-    let header = *message.header();
-    if let Err(error) = chain.check_header(&header) {
-        return announcement_result(&error, &header, data).ok_or_else(|| error.to_string());
-    }
-    let reader = chain.reader();
-    if !snapshots.should_relay(reader, &header) {
-        return Ok(AnnouncementResult::Stale);
-    }
-    let hash = header.hash();
-    // The header may be known without the block.
-    let have = reader
-        .header_info(&hash)
-        .is_some_and(|info| info.tx_count.is_some());
-    Ok(if have {
-        AnnouncementResult::Known(hash, Form::of(&message))
-    } else {
-        AnnouncementResult::NewBlock(message)
-    })
-}
-
-/// Returns `None` if the chain has stopped.
-fn announcement_result(
-    error: &SubmitError,
-    header: &BlockHeader,
-    data: &[u8],
-) -> Option<AnnouncementResult> {
-    Some(match error {
-        SubmitError::Invalid(_) => AnnouncementResult::Bad(Misbehavior::InvalidHeader),
-        // The header itself is valid, so the relaying peer may be honest.
-        SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => AnnouncementResult::Stale,
-        SubmitError::UnknownParent(_) => AnnouncementResult::UnknownParent {
-            parent: header.prev_block,
-            data: data.to_vec(),
-        },
-        SubmitError::Future { .. } => AnnouncementResult::Future,
-        SubmitError::Mutated(_) | SubmitError::UnknownBlock(_) => AnnouncementResult::OurFault,
-        SubmitError::Stopped | SubmitError::Storage(_) => return None,
-    })
-}
-
-/// Submits a gossiped block to the chain.
-pub(super) async fn submit_gossip_block(
-    chain: ChainHandle,
-    snapshots: Arc<SnapshotSource>,
-    source: Option<PeerId>,
-    block: Arc<Block>,
-) -> TaskResult {
-    let hash = block.header.hash();
-    let result = match block_result_of(chain.submit_block(block).await) {
-        Ok(result) => result,
-        Err(gone) => return TaskResult::ChainStopped(gone),
-    };
-    let has = chain_up_to(chain.reader(), &hash);
-    if let Some(has) = &has {
-        snapshots.add_tip(has.best_hash);
-    }
-    match read_snapshot(&chain, snapshots).await {
-        Ok(snapshot) => TaskResult::GossipBlockValidated {
-            source,
-            hash,
-            result,
-            has,
-            snapshot,
-        },
-        Err(gone) => TaskResult::ChainStopped(gone),
-    }
-}
-
-/// Submits the header of an announced block to the chain.
-pub(super) async fn submit_gossip_header(
-    chain: ChainHandle,
-    snapshots: Arc<SnapshotSource>,
-    source: PeerId,
-    header: BlockHeader,
-) -> TaskResult {
-    let accepted = match chain.submit_headers(vec![header]).await {
-        Ok(_) => true,
-        Err(error) if headers_result(&error).is_some() => false,
-        Err(error) => return TaskResult::ChainStopped(error.to_string()),
-    };
-    let has = chain_up_to(chain.reader(), &header.hash()).filter(|_| accepted);
-    if let Some(has) = &has {
-        snapshots.add_tip(has.best_hash);
-    }
-    match read_snapshot(&chain, snapshots).await {
-        Ok(snapshot) => TaskResult::GossipHeaderSubmitted {
-            source,
-            has,
-            snapshot,
-        },
-        Err(error) => TaskResult::ChainStopped(error),
-    }
-}
-
-/// Builds a headers response. Blocking.
-pub(super) fn serve_headers(reader: &ChainReader, request: &HeadersRequest) -> Response {
-    Response::Headers(reader.headers_after(&request.locator, &request.stop, MAX_HEADERS))
 }

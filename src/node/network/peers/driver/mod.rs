@@ -1,0 +1,6 @@
+//! Applies the decisions about peers to the swarm.
+
+pub(crate) mod allowed;
+pub(crate) mod bans;
+pub(crate) mod connections;
+pub(crate) mod status_exchange;

@@ -1,0 +1,81 @@
+//! Finds the mesh peers whose block gossip has stopped although their connection works.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use quarry_core::primitives::BlockHash;
+use quarry_core::util::log;
+
+use crate::network::context::Context;
+use crate::network::relay::gossip::Delivery;
+
+/// How much later than a peer's status its gossip may deliver the same block.
+const GOSSIP_GRACE: Duration = Duration::from_secs(3);
+/// Consecutive tips that a mesh peer may report only by status before its gossip counts as broken.
+const MAX_MISSED: u32 = 3;
+
+/// Records which mesh peers delivered block gossip, including duplicates.
+pub(crate) fn on_deliveries(ctx: &mut Context, deliveries: &[Delivery]) {
+    if deliveries.is_empty() {
+        return;
+    }
+    let now = ctx.now();
+    let blocks = ctx.topics.blocks.hash();
+    for delivery in deliveries.iter().filter(|d| d.topic == blocks) {
+        if let Some(peer) = ctx.peers.get_mut(&delivery.peer) {
+            peer.delivered_at = now;
+            peer.missed = 0;
+        }
+    }
+}
+
+/// Disconnects mesh peers whose gossip stream has silently broken, so that they reconnect.
+///
+/// The symptom is a peer that repeatedly reports new tips by status but delivers no block
+/// gossip. A peer that is merely slower, or gets its blocks from us, reports only tips that
+/// gossip has already delivered.
+pub(crate) fn check(ctx: &mut Context, now: Duration) {
+    let spacing = u64::from(ctx.chain.reader().spec().target_spacing);
+    let silence = ctx.config.link_times.gossip_silence;
+    let timeout = silence.max(Duration::from_secs(spacing * 10));
+    let mut dead = Vec::new();
+    for (id, peer) in ctx.peers.iter_mut() {
+        let Some((reported, _)) = peer.ungossiped_tip else {
+            continue;
+        };
+        if now < reported + GOSSIP_GRACE {
+            continue;
+        }
+        peer.ungossiped_tip = None;
+        if peer.delivered_at >= reported {
+            peer.missed = 0;
+            continue;
+        }
+        peer.missed += 1;
+        let silence = now.saturating_sub(peer.delivered_at);
+        if peer.missed >= MAX_MISSED && silence >= timeout {
+            dead.push(*id);
+        }
+    }
+    let topic = ctx.topics.blocks.hash();
+    for id in dead {
+        let gossip = &ctx.swarm.behaviour().gossip;
+        if gossip.mesh_peers(&topic).any(|peer| *peer == id) {
+            // Rate-limited, because a peer can trigger this repeatedly by withholding gossip.
+            if ctx.may_log() {
+                log::warn!(peer = %id, "peer delivers no block gossip; reconnecting");
+            }
+            ctx.counters.silent_links.fetch_add(1, Ordering::Relaxed);
+            ctx.disconnect(id);
+        }
+    }
+}
+
+/// Records that gossip delivered `block`, so that peers that reported it by status are not
+/// suspected of broken gossip.
+pub(super) fn clear_ungossiped_tip(ctx: &mut Context, block: BlockHash) {
+    for (_, peer) in ctx.peers.iter_mut() {
+        peer.ungossiped_tip
+            .take_if(|(_, ungossiped_tip)| *ungossiped_tip == block);
+    }
+}

@@ -1,0 +1,102 @@
+//! Passes gossipsub's events to the relay of blocks or of transactions, and reports their verdicts.
+
+mod block_validation;
+pub(crate) mod blocks;
+pub(crate) mod compact;
+pub(crate) mod liveness;
+pub(crate) mod mempool_sync;
+mod readded;
+mod transactions;
+pub(crate) mod tx_validation;
+
+pub(crate) use blocks::BlockRelay;
+pub(crate) use compact::CompactDriver;
+use libp2p::PeerId;
+use libp2p::gossipsub::{Event, MessageId};
+use quarry_core::util::log;
+pub(crate) use readded::ReaddedTransactions;
+pub(crate) use transactions::TransactionRelay;
+
+use crate::network::context::Context;
+use crate::network::limits::ignored_quota;
+use crate::network::task_result::Relay;
+
+/// Each message gets exactly one [`report`]: at once if we are overloaded, which is not penalized,
+/// and otherwise when its validation task finishes.
+pub(crate) fn on_event(
+    ctx: &mut Context,
+    blocks: &mut BlockRelay,
+    transactions: &mut TransactionRelay,
+    event: Event,
+) {
+    match event {
+        Event::Message {
+            propagation_source: source,
+            message_id: id,
+            message,
+        } => {
+            if let Some(peer) = ctx.peers.get_mut(&source) {
+                peer.received += 1;
+            }
+            if message.topic == ctx.topics.blocks.hash() {
+                blocks.on_message(ctx, source, id, message.data);
+            } else if message.topic == ctx.topics.transactions.hash() {
+                transactions.on_message(ctx, source, id, message.data);
+            } else {
+                report(ctx, &id, source, Relay::Reject);
+            }
+        }
+        Event::Subscribed { peer_id, topic } => {
+            log::debug!(peer = %peer_id, %topic, "subscribed");
+            blocks.on_subscribed(ctx);
+            transactions.on_subscribed(ctx);
+        }
+        Event::Unsubscribed { .. } => {}
+        Event::GossipsubNotSupported { peer_id } => {
+            log::debug!(peer = %peer_id, "peer does not support gossipsub");
+        }
+        Event::SlowPeer { peer_id, .. } => {
+            log::debug!(peer = %peer_id, "peer is too slow for gossip");
+        }
+    }
+}
+
+/// Drops a message without a penalty.
+fn ignore(ctx: &mut Context, id: &MessageId, source: PeerId) {
+    count_ignored(ctx, source);
+    report(ctx, id, source, Relay::Ignore);
+}
+
+/// Reports a validation result to gossipsub. Returns whether the message is forwarded;
+/// gossipsub forgets a message whose validation takes more than eight seconds.
+///
+/// # Security
+/// [`Relay::Reject`] penalizes every peer that sent the message, so use it only for messages
+/// that no honest peer forwards.
+fn report(ctx: &mut Context, id: &MessageId, source: PeerId, relay: Relay) -> bool {
+    let gossip = &mut ctx.swarm.behaviour_mut().gossip;
+    gossip.report_message_validation_result(id, &source, relay.into()) && relay == Relay::Accept
+}
+
+/// Counts an ignored message, and disconnects a peer that exceeds its quota, because gossipsub
+/// caches each message ID for two minutes.
+///
+/// This is not misbehavior. By sending duplicate or conflicting transactions to many nodes at
+/// once, an attacker could otherwise make honest nodes ban each other.
+///
+/// # Security
+/// Gossipsub's blacklist cannot be used instead. It sends IDONTWANT to other peers for a
+/// message that it then drops, so a blacklisted peer could censor any message that it delivers
+/// first.
+fn count_ignored(ctx: &mut Context, source: PeerId) {
+    let now = ctx.now();
+    if !ctx.is_allowed(&source)
+        && let Some(peer) = ctx.peers.get_mut(&source)
+        && !peer.quotas.ignored.try_acquire(now, 1)
+    {
+        log::debug!(peer = %source, "too many ignored gossip messages; disconnecting");
+        // Reset the quota, so that this does not repeat while the connection closes.
+        peer.quotas.ignored = ignored_quota();
+        ctx.disconnect(source);
+    }
+}
