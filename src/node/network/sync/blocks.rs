@@ -1,14 +1,20 @@
-//! Block download: assigns missing blocks to peers and handles responses and validation results.
+//! Block download: assigns missing blocks to peers, reassigns those of stalled requests, and handles
+//! responses and validation results.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-use quarry_core::primitives::BlockHash;
+use quarry_core::primitives::{BlockHash, Work};
 
-use super::downloads::{BlockSource, BlocksResponse};
-use super::machine::Sync;
-use super::peer::{NextHeaders, Peer};
-use super::types::{BlockValidationResult, PeerKey, SyncAction, SyncMisbehavior};
+use super::downlink::{Arrivals, Downlink};
+use super::downloads::{BlockSource, Downloads};
+use super::shared::Shared;
+use super::timeouts::{Deadline, Progress, WITHHOLD_TIMEOUT, retry_after};
+use super::types::{
+    BlockValidationResult, BlocksResponse, IBD_THRESHOLD, PeerKey, RequestFailure, RequestId,
+    SyncAction, SyncMisbehavior,
+};
+use super::unavailable_blocks::UnavailableBlocks;
 use crate::network::limits::{STALL_TIMEOUT, blocks_request_cost};
 use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_BLOCKS};
 
@@ -26,27 +32,64 @@ const MIN_REQUEST_BYTES: usize = 64 << 10;
 /// Maximum request size in bytes: one full block with its hints. A response takes several times its
 /// size in memory while it is decoded, but a smaller one would leave a distant peer's link idle.
 const MAX_REQUEST_BYTES: usize = 5 << 18;
+/// Request size in bytes before the peer's throughput is known.
+const INITIAL_REQUEST_BYTES: usize = 256 << 10;
+/// Consecutive empty responses after which a peer is assumed to have only what its status reports.
+/// The retries before that take 0.75 s, for peers that do not report each new tip.
+const MAX_EMPTY: u32 = 5;
+/// Block download counts as inactive after this long without progress.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
+/// A slow response gets no more time once this many bytes from other peers are waiting for it, or
+/// one slow link would set the pace of IBD.
+const MAX_WAITING_BYTES: usize = 4 << 20;
+/// Longest time for which our own busy link excuses a response: two full blocks at 107 kbit/s.
+const MAX_SHARED_TIME: Duration = Duration::from_secs(150);
+/// The same during IBD. After small blocks, two responses can have 4 MiB each.
+const MAX_SHARED_TIME_IN_IBD: Duration = Duration::from_secs(600);
 
-/// Time after which a request for `bytes` counts as stalled and other peers are tried too.
-pub(super) fn stall_timeout_for(bytes: usize) -> Duration {
-    STALL_TIMEOUT + Duration::from_millis((bytes.min(BLOCKS_SOFT_LIMIT) / MIN_THROUGHPUT) as u64)
+/// A blocks request in flight.
+#[derive(Debug)]
+struct Request {
+    peer: PeerKey,
+    hashes: Vec<BlockHash>,
+    sent_at: Duration,
+    deadline: Deadline,
+    /// Whether the request was granted more time because its response was arriving.
+    has_received: bool,
+    /// How long our own busy link may excuse it. That is zero for a lone request near the tip.
+    shared_time: Duration,
 }
 
-impl Peer {
-    /// Whether a block request can be sent now. A peer whose request size is below the average
-    /// `block` size gets only one request at a time.
+/// The state of block download from one peer.
+#[derive(Debug, Default)]
+struct BlockPeer {
+    /// Block requests in flight.
+    requests: usize,
+    /// Target size of a request.
+    request_bytes: usize,
+    /// Consecutive responses with none of the requested blocks.
+    empty: u32,
+    /// After such a response, no blocks are requested before this time or the peer's next tip.
+    retry_at: Duration,
+    /// When the peer last delivered a block.
+    delivered_at: Option<Duration>,
+    /// Whether a slow response has come to nothing. The peer is then not granted more time again.
+    is_unreliable: bool,
+    /// Whether the peer's last response was unmetered.
+    is_unmetered: bool,
+}
+
+impl BlockPeer {
+    /// Whether a request can be sent now. A peer whose request size is below the average `block`
+    /// size gets only one request at a time.
     fn is_free(&self, now: Duration, block: usize) -> bool {
-        let max = if self.request_bytes < block.min(MAX_REQUEST_BYTES) {
-            1
-        } else {
-            MAX_REQUESTS_PER_PEER
-        };
-        self.paused_until.max(self.retry_at) <= now && self.block_requests < max
+        let is_slow = self.request_bytes < block.min(MAX_REQUEST_BYTES);
+        self.retry_at <= now && self.requests < if is_slow { 1 } else { MAX_REQUESTS_PER_PEER }
     }
 
     /// Adapts the request size to the peer's throughput, so that responses arrive before they count
     /// as stalled.
-    pub(super) fn adapt_request_size(&mut self, elapsed: Duration) {
+    fn adapt_request_size(&mut self, elapsed: Duration) {
         if elapsed <= FAST_RESPONSE {
             self.request_bytes = (self.request_bytes * 2).min(MAX_REQUEST_BYTES);
         } else if elapsed > STALL_TIMEOUT {
@@ -55,202 +98,353 @@ impl Peer {
     }
 }
 
-impl Sync {
-    pub(super) fn drive_blocks(&mut self, now: Duration, out: &mut Vec<SyncAction>) {
-        self.assign_blocks(now, out);
-        let (blocks, more) = self.downloads.take_ready();
-        if !blocks.is_empty() {
-            out.push(SyncAction::ValidateBlocks { blocks, more });
+#[derive(Debug, Default)]
+pub(super) struct BlockSync {
+    pub(super) downloads: Downloads,
+    pub(super) unavailable: UnavailableBlocks,
+    /// Has the same keys as [`Shared::peers`].
+    peers: BTreeMap<PeerKey, BlockPeer>,
+    requests: BTreeMap<RequestId, Request>,
+    downlink: Downlink,
+    /// When the download last progressed: a block was accepted, or it started for a target with more
+    /// work than any before.
+    progress_at: Option<Duration>,
+    /// The most work of any sync target for which the download has started.
+    pub(super) begun: Work,
+}
+
+impl BlockSync {
+    pub(super) fn on_status(&mut self, key: PeerKey, is_new_tip: bool) {
+        let state = self.peers.entry(key).or_insert_with(|| BlockPeer {
+            request_bytes: INITIAL_REQUEST_BYTES,
+            ..BlockPeer::default()
+        });
+        if is_new_tip {
+            (state.empty, state.retry_at) = (0, Duration::ZERO);
         }
-        let awaited = self.downloads.awaited(&self.sources(now));
-        self.unavailable.update(now, awaited);
     }
 
-    fn sources(&self, now: Duration) -> Vec<BlockSource> {
-        let block = self.downloads.average();
-        let sources = self.peers.iter().map(|(key, peer)| BlockSource {
+    pub(super) fn remove_peer(&mut self, key: PeerKey) {
+        self.peers.remove(&key);
+        self.requests.retain(|_, request| request.peer != key);
+        self.downloads.forget_peer(key);
+    }
+
+    pub(super) fn has_request(&self, id: RequestId) -> bool {
+        self.requests.contains_key(&id)
+    }
+
+    /// Whether a connected peer has the missing blocks, and there has been recent progress.
+    pub(super) fn is_active(&self, shared: &Shared) -> bool {
+        let is_recent = |at: Duration| shared.now < at.saturating_add(PROGRESS_TIMEOUT);
+        let is_offered = |first| {
+            shared
+                .peers
+                .values()
+                .any(|it| it.claim.best().best_height >= first)
+        };
+        self.progress_at.is_some_and(is_recent)
+            && self.downloads.first_height().is_some_and(is_offered)
+    }
+
+    /// Whether enough blocks are missing for IBD.
+    pub(super) fn is_far_behind(&self) -> bool {
+        self.downloads.len() > IBD_THRESHOLD as usize
+    }
+
+    pub(super) fn on_snapshot(&mut self, shared: &Shared) {
+        self.downloads.set_missing(&shared.snapshot.missing);
+        if !self.downloads.is_empty() && shared.snapshot.goal_work > self.begun {
+            self.begun = shared.snapshot.goal_work;
+            if !self.is_active(shared) {
+                self.progress_at = Some(shared.now);
+            }
+        }
+    }
+
+    /// Sends all requests, and submits all blocks, that are possible now.
+    pub(super) fn drive(&mut self, shared: &mut Shared) {
+        if !self.downloads.is_empty() {
+            self.assign(shared);
+        }
+        let (blocks, more) = self.downloads.take_ready();
+        if !blocks.is_empty() {
+            shared
+                .actions
+                .push(SyncAction::ValidateBlocks { blocks, more });
+        }
+        let awaited = self.downloads.awaited(&self.sources(shared));
+        self.unavailable.update(shared.now, awaited);
+    }
+
+    fn sources(&self, shared: &Shared) -> Vec<BlockSource> {
+        let (now, block) = (shared.now, self.downloads.average());
+        let is_recent = |at: Duration| now < at.saturating_add(WITHHOLD_TIMEOUT);
+        let peers = shared.peers.iter().zip(self.peers.values());
+        let sources = peers.map(|((key, peer), state)| BlockSource {
             key: *key,
-            height: peer.best().best_height,
-            is_free: peer.is_free(now, block),
-            is_responsive: peer.is_responsive(now),
+            height: peer.claim.best().best_height,
+            is_free: peer.paused_until <= now && state.is_free(now, block),
+            is_responsive: peer.stalls == 0 || state.delivered_at.is_some_and(is_recent),
         });
         sources.collect()
     }
 
-    fn assign_blocks(&mut self, now: Duration, out: &mut Vec<SyncAction>) {
-        if self.downloads.is_empty() {
-            return;
+    fn assign(&mut self, shared: &mut Shared) {
+        let sources = self.sources(shared);
+        self.downloads.allow_retries(shared.now, &sources);
+        let turns = (shared.now.as_secs() / TURN.as_secs()) as usize..;
+        let mut usable = Vec::new();
+        for (source, turn) in sources.iter().zip(turns).filter(|(it, _)| it.is_free) {
+            let (peer, state) = (&shared.peers[&source.key], &self.peers[&source.key]);
+            let is_elsewhere = peer.claim.best().best_hash != shared.snapshot.goal;
+            let turn = turn % sources.len();
+            usable.push((state.requests, peer.stalls, is_elsewhere, turn, source.key));
         }
-        let sources = self.sources(now);
-        self.downloads.allow_retries(now, &sources);
-        let turns = (now.as_secs() / TURN.as_secs()) as usize..;
-        let free = sources
-            .iter()
-            .zip(turns)
-            .filter(|(source, _)| source.is_free);
-        let mut usable: Vec<_> = free
-            .filter_map(|(source, turn)| {
-                let peer = self.peers.get(&source.key)?;
-                let elsewhere = peer.best().best_hash != self.snapshot.goal;
-                Some((
-                    peer.block_requests,
-                    peer.stalls,
-                    elsewhere,
-                    turn % sources.len(),
-                    source.key,
-                ))
-            })
-            .collect();
         // Prefer idle peers, then peers with few stalls, then peers whose tip is the sync target.
         // Equal peers take turns, so that the fast ones are found.
         usable.sort();
         let open = self.downloads.open_count();
         let share = open.div_ceil(usable.len().max(1)).clamp(1, MAX_BLOCKS);
         for (.., key) in usable {
-            self.request_blocks(now, key, share, out);
+            let active = self
+                .requests
+                .values()
+                .filter(|it| it.deadline != Deadline::Stalled);
+            if shared.may_request() && active.count() < self.downlink.max_requests() {
+                self.request(shared, key, share);
+            }
         }
     }
 
-    fn request_blocks(
-        &mut self,
-        now: Duration,
-        key: PeerKey,
-        share: usize,
-        out: &mut Vec<SyncAction>,
-    ) {
-        if !self.may_request_blocks() {
-            return;
-        }
-        let block = self.downloads.average();
-        let Some(peer) = self.peers.get_mut(&key) else {
+    fn request(&mut self, shared: &mut Shared, key: PeerKey, share: usize) {
+        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
             return;
         };
-        let share = share.min(peer.request_bytes / block).max(1);
-        let height = peer.best().best_height;
+        let (now, block) = (shared.now, self.downloads.average());
+        let share = share.min(state.request_bytes / block).max(1);
+        let height = peer.claim.best().best_height;
         let hashes = self.downloads.choose(now, key, height, share);
-        if hashes.is_empty()
-            || !peer
-                .quota
-                .try_acquire(now, blocks_request_cost(hashes.len(), peer.is_unmetered))
-        {
+        let cost = blocks_request_cost(hashes.len(), state.is_unmetered);
+        if hashes.is_empty() || !peer.quota.try_acquire(now, cost) {
             return;
         }
         for hash in &hashes {
             self.downloads.mark_requested(hash, key);
         }
-        let request = self.request_id();
-        let timeout = stall_timeout_for(hashes.len() * block);
-        self.record_blocks_request(now, request, key, hashes.clone(), timeout);
-        out.push(SyncAction::RequestBlocks {
+        state.requests += 1;
+        let bytes = (hashes.len() * block).min(BLOCKS_SOFT_LIMIT);
+        let timeout = STALL_TIMEOUT + Duration::from_millis((bytes / MIN_THROUGHPUT) as u64);
+        let open = Request {
+            peer: key,
+            hashes: hashes.clone(),
+            sent_at: now,
+            deadline: Deadline::At(now + timeout),
+            has_received: false,
+            shared_time: Duration::ZERO,
+        };
+        let request = shared.request_id();
+        self.requests.insert(request, open);
+        shared.requests.insert(request, key);
+        shared.actions.push(SyncAction::RequestBlocks {
             peer: key,
             request,
             hashes,
         });
     }
 
-    pub(super) fn on_blocks(
+    /// Extends the deadline of a request whose response is arriving.
+    pub(super) fn on_progress(&mut self, now: Duration, id: RequestId, progress: Progress) {
+        if let Some(request) = self.requests.get_mut(&id)
+            && request.deadline != Deadline::Stalled
+            && !self.peers[&request.peer].is_unreliable
+            && self.downloads.held_bytes() < MAX_WAITING_BYTES
+        {
+            request.deadline.extend_to(progress.until);
+            if progress.is_receiving {
+                request.has_received = true;
+                self.progress_at = Some(now);
+            }
+        }
+    }
+
+    /// Keeps requests from stalling while they compete for our link, and returns whether they do. A
+    /// silent peer stalls once the other responses have ended.
+    pub(super) fn on_traffic(
         &mut self,
+        shared: &mut Shared,
         now: Duration,
-        key: PeerKey,
-        requested: &[BlockHash],
-        elapsed: Duration,
-        response: BlocksResponse,
-        out: &mut Vec<SyncAction>,
+        received: u64,
+        arrivals: Arrivals,
+    ) -> bool {
+        self.downlink.sample(now, received, arrivals);
+        let allowed_time = match shared.requests.len() {
+            _ if self.is_far_behind() => MAX_SHARED_TIME_IN_IBD,
+            0 | 1 => Duration::ZERO,
+            _ => MAX_SHARED_TIME,
+        };
+        let is_busy = self.downlink.is_busy(now)
+            && !(self.downlink.has_spare_capacity()
+                && self.downloads.held_bytes() >= MAX_WAITING_BYTES);
+        for request in self.requests.values_mut() {
+            request.shared_time = allowed_time.max(request.shared_time);
+            if is_busy
+                && now < request.sent_at + request.shared_time
+                && !self.peers[&request.peer].is_unreliable
+                && let Some(peer) = shared.peers.get_mut(&request.peer)
+            {
+                request.deadline.extend_to(now + STALL_TIMEOUT);
+                // If this much time comes to nothing, the peer is not excused again.
+                request.has_received |= now >= request.sent_at + PROGRESS_TIMEOUT;
+                // Blocks are on their way, so the miner must not take them for withheld.
+                self.progress_at = Some(now);
+                self.unavailable.update(now, None);
+                peer.claim.excuse_delay();
+            }
+        }
+        is_busy
+    }
+
+    /// Reassigns the blocks of stalled requests. Only a failure is penalized.
+    pub(super) fn check_stalls(&mut self, shared: &mut Shared) {
+        for request in self.requests.values_mut() {
+            if !request.deadline.expire(shared.now) {
+                continue;
+            }
+            let mut was_awaited = false;
+            for hash in &request.hashes {
+                was_awaited |= self.downloads.reopen(hash, request.peer);
+            }
+            if was_awaited && let Some(peer) = shared.peers.get_mut(&request.peer) {
+                peer.back_off(shared.now);
+                peer.claim
+                    .on_block_missing(shared.now, shared.snapshot.goal);
+            }
+        }
+    }
+
+    pub(super) fn on_failed(
+        &mut self,
+        shared: &mut Shared,
+        id: RequestId,
+        failure: RequestFailure,
     ) {
-        let expected: HashSet<_> = requested.iter().copied().collect();
-        let mut blocks = response.blocks;
+        let Some(request) = self.requests.remove(&id) else {
+            return;
+        };
+        let (now, key) = (shared.now, request.peer);
+        // A rate-limited request does not mean that the peer lacks the blocks.
+        let failed = failure != RequestFailure::RateLimited;
+        for hash in &request.hashes {
+            self.downloads.end(hash, key, failed);
+        }
+        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
+            return;
+        };
+        state.requests -= 1;
+        if failure == RequestFailure::Timeout {
+            state.adapt_request_size(now.saturating_sub(request.sent_at));
+        }
+        if failed {
+            state.is_unreliable |= request.has_received;
+            peer.claim.on_block_missing(now, shared.snapshot.goal);
+        }
+    }
+
+    pub(super) fn on_response(
+        &mut self,
+        shared: &mut Shared,
+        id: RequestId,
+        response: BlocksResponse,
+    ) {
+        let Some(request) = self.requests.remove(&id) else {
+            return;
+        };
+        shared.requests.remove(&id);
+        let (now, key, mut blocks) = (shared.now, request.peer, response.blocks);
+        let expected: HashSet<_> = request.hashes.iter().collect();
         let received = blocks.len();
         blocks.retain(|block| expected.contains(&block.hash));
-        let unsolicited = blocks.len() < received;
+        let has_unsolicited = blocks.len() < received;
         let cost: usize = blocks.iter().map(|block| block.bytes).sum();
-        let mut sent = HashSet::new();
-        for block in &blocks {
-            sent.insert(block.hash);
-            self.unavailable.forget(&block.hash);
-        }
+        let sent: HashSet<_> = blocks.iter().map(|block| block.hash).collect();
+        sent.iter().for_each(|hash| self.unavailable.forget(hash));
         self.downloads.arrived(key, blocks);
         // Responses keep the request's order and may be truncated by size, so only skipped blocks
         // count as unavailable.
-        let last = requested.iter().rposition(|hash| sent.contains(hash));
-        for (index, hash) in requested.iter().enumerate() {
+        let last = request.hashes.iter().rposition(|hash| sent.contains(hash));
+        for (index, hash) in request.hashes.iter().enumerate() {
             let is_passed = last.is_none_or(|last| index < last) && !sent.contains(hash);
             self.downloads.end(hash, key, is_passed);
         }
-        let Some(peer) = self.peers.get_mut(&key) else {
+        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
             return;
         };
-        peer.is_unmetered = response.is_unmetered;
+        state.requests -= 1;
+        state.is_unmetered = response.is_unmetered;
         if !response.is_unmetered {
             peer.quota.charge(cost as u64);
         }
         if sent.is_empty() {
-            peer.has_sent_nothing(now, &self.snapshot.goal);
+            // This is not misbehavior: a peer relays an announcement before it has the block, and
+            // may leave a chain after sending its headers.
+            state.is_unreliable |= request.has_received;
+            state.retry_at = now + retry_after(state.empty);
+            state.empty = state.empty.saturating_add(1);
+            if state.empty >= MAX_EMPTY {
+                peer.claim.forget_unclaimed();
+            }
+            peer.claim.on_block_missing(now, shared.snapshot.goal);
         } else {
-            peer.has_delivered(now);
-            peer.adapt_request_size(elapsed);
+            if request.deadline == Deadline::Stalled {
+                // The peer was only slow, so lift its backoff.
+                peer.paused_until = now;
+            }
+            (peer.stalls, state.empty, state.delivered_at) = (0, 0, Some(now));
+            peer.claim.on_block_delivered();
+            state.adapt_request_size(now.saturating_sub(request.sent_at));
         }
-        if unsolicited {
+        if has_unsolicited {
             peer.back_off(now);
-            out.push(SyncAction::Misbehaved {
-                peer: key,
-                misbehavior: SyncMisbehavior::UnsolicitedBlock,
-            });
+            shared.penalize(key, SyncMisbehavior::UnsolicitedBlock);
         }
     }
 
-    pub(super) fn on_blocks_validated(
+    /// Returns the peers that sent a block with an unknown parent.
+    pub(super) fn on_validated(
         &mut self,
-        now: Duration,
+        shared: &mut Shared,
         results: &[(BlockHash, BlockValidationResult)],
-        out: &mut Vec<SyncAction>,
-    ) {
-        let mut failed = false;
+    ) -> Vec<PeerKey> {
+        use BlockValidationResult::{Accepted, Future, Invalid, Mutated, OurFault, UnknownParent};
+        let (now, mut unconnected) = (shared.now, Vec::new());
         for (hash, result) in results {
-            failed |= *result != BlockValidationResult::Accepted;
-            self.on_block_validated(now, hash, *result, out);
+            let (retry_at, misbehavior) = match result {
+                Accepted => (None, None),
+                Mutated => (Some(now), Some(SyncMisbehavior::MutatedBlock)),
+                OurFault => (Some(now + STALL_TIMEOUT), None),
+                Invalid => (
+                    Some(now + 2 * STALL_TIMEOUT),
+                    Some(SyncMisbehavior::InvalidBlock),
+                ),
+                UnknownParent | Future => (Some(now + 2 * STALL_TIMEOUT), None),
+            };
+            let sender = self.downloads.validated(hash, retry_at);
+            if *result == Accepted {
+                self.progress_at = Some(now);
+            }
+            unconnected.extend(sender.filter(|_| *result == UnknownParent));
+            if let Some((key, misbehavior)) = sender.zip(misbehavior) {
+                self.downloads.end(hash, key, true);
+                self.peers
+                    .entry(key)
+                    .and_modify(|it| it.is_unreliable = true);
+                shared.penalize(key, misbehavior);
+            }
         }
-        if failed {
+        if results.iter().any(|(_, result)| *result != Accepted) {
             self.downloads.reset_validating(now);
         }
-    }
-
-    fn on_block_validated(
-        &mut self,
-        now: Duration,
-        hash: &BlockHash,
-        result: BlockValidationResult,
-        out: &mut Vec<SyncAction>,
-    ) {
-        let retry_at = match result {
-            BlockValidationResult::Accepted => None,
-            BlockValidationResult::Mutated => Some(now),
-            BlockValidationResult::OurFault => Some(now + STALL_TIMEOUT),
-            BlockValidationResult::Invalid
-            | BlockValidationResult::UnknownParent
-            | BlockValidationResult::Future => Some(now + 2 * STALL_TIMEOUT),
-        };
-        let from = self.downloads.validated(hash, retry_at);
-        if result == BlockValidationResult::Accepted {
-            self.progress_at = Some(now);
-        }
-        let Some(peer) = from else { return };
-        let misbehavior = match result {
-            BlockValidationResult::Mutated => SyncMisbehavior::MutatedBlock,
-            BlockValidationResult::Invalid => SyncMisbehavior::InvalidBlock,
-            BlockValidationResult::UnknownParent => {
-                if let Some(peer) = self.peers.get_mut(&peer) {
-                    peer.next = NextHeaders::Restart;
-                }
-                return;
-            }
-            BlockValidationResult::Accepted
-            | BlockValidationResult::Future
-            | BlockValidationResult::OurFault => return,
-        };
-        self.downloads.end(hash, peer, true);
-        if let Some(peer) = self.peers.get_mut(&peer) {
-            peer.is_unreliable = true;
-        }
-        out.push(SyncAction::Misbehaved { peer, misbehavior });
+        unconnected
     }
 }

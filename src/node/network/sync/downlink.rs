@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::network::limits::STALL_TIMEOUT;
+use crate::network::limits::{MinRate, STALL_TIMEOUT};
 
 /// Block requests that are always allowed: one in transit, and one being served.
 const MIN_REQUESTS: usize = 2;
@@ -15,8 +15,10 @@ const REQUEST_RATE: f64 = 32_000.0;
 /// The time over which the rate is averaged, and the time over which its peak is forgotten.
 const RATE_TIME: Duration = Duration::from_secs(2);
 const PEAK_TIME: Duration = Duration::from_secs(60);
-/// The time for which one byte of a response keeps the link busy (32 kbit/s).
-const BUSY_BYTE: Duration = Duration::from_micros(250);
+/// The rate at which responses keep the link busy.
+const BUSY_RATE: MinRate = MinRate {
+    kbit_per_second: 32,
+};
 /// The bytes that may pass while TCP repairs a loss, which is twice a router's usual queue, and the
 /// most seconds that are allowed for them.
 const RECOVERY_BYTES: f64 = 256_000.0;
@@ -50,8 +52,7 @@ impl Downlink {
         let new = received.saturating_sub(old) as f64;
         self.rate = self.rate * decay(RATE_TIME) + new / RATE_TIME.as_secs_f64();
         self.peak = self.rate.max(self.peak * decay(PEAK_TIME));
-        let earned =
-            BUSY_BYTE.saturating_mul(u32::try_from(arrivals.new_bytes).unwrap_or(u32::MAX));
+        let earned = BUSY_RATE.earned_by(arrivals.new_bytes);
         let recovery = (RECOVERY_BYTES / self.peak).min(MAX_RECOVERY_SECONDS);
         // Bytes appear a frame at a time, so the pauses grow with the number of responses.
         let longest_pause =

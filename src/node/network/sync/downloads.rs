@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use itertools::Itertools;
-use quarry_core::primitives::{Block, BlockHash, CoinHasher, Encode};
+use quarry_core::primitives::{Block, BlockHash, CoinHasher};
 
-use super::constants::retry_after;
-use super::types::PeerKey;
+use super::timeouts::retry_after;
+use super::types::{Download, PeerKey};
 use crate::chain::PreparedBlock;
 
 /// Maximum bytes of blocks and signature hints buffered or in flight. The next block in order is
@@ -28,55 +28,6 @@ pub(super) const MAX_VALIDATING: usize = 1_536;
 const MAX_VALIDATING_BYTES: usize = 5 << 19;
 /// Initial estimate of the average block size, in bytes.
 const INITIAL_BLOCK_SIZE: usize = 64 << 10;
-
-/// A block that a peer has sent.
-#[derive(Debug)]
-pub(crate) struct Download {
-    block: Arc<Block>,
-    pub(super) hash: BlockHash,
-    /// Size of the block and its signature hints.
-    pub(super) bytes: usize,
-    prepared: Option<Box<PreparedBlock>>,
-}
-
-impl Download {
-    /// A block that is ready for the chain, and took `bytes` in its response.
-    pub(crate) fn prepared(prepared: PreparedBlock, bytes: usize) -> Self {
-        Self {
-            block: Arc::clone(prepared.block()),
-            hash: prepared.hash(),
-            bytes,
-            prepared: Some(Box::new(prepared)),
-        }
-    }
-
-    pub(super) fn unprepared(block: Arc<Block>) -> Self {
-        Self {
-            hash: block.hash(),
-            bytes: block.encoded_len(),
-            block,
-            prepared: None,
-        }
-    }
-}
-
-/// A decoded blocks response.
-#[derive(Debug)]
-pub(crate) struct BlocksResponse {
-    pub(crate) blocks: Vec<Download>,
-    /// Whether the peer left this response's size out of its quota for us.
-    pub(crate) is_unmetered: bool,
-}
-
-impl BlocksResponse {
-    /// A metered response whose blocks have not been prepared for the chain.
-    pub(super) fn unprepared(blocks: Vec<Arc<Block>>) -> Self {
-        Self {
-            blocks: blocks.into_iter().map(Download::unprepared).collect(),
-            is_unmetered: false,
-        }
-    }
-}
 
 /// The download state of a block.
 #[derive(Debug)]
@@ -388,7 +339,9 @@ impl Downloads {
         if validating + ready < BACKLOG_BYTES {
             return WINDOW_BYTES;
         }
-        (BACKLOG_WINDOW_BYTES.saturating_sub(validating)).max(2 * self.average)
+        BACKLOG_WINDOW_BYTES
+            .saturating_sub(validating)
+            .max(2 * self.average)
     }
 
     /// Selects the blocks to request from `peer` now, in chain order.

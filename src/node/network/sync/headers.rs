@@ -1,15 +1,20 @@
-//! Header download: selects peers to request headers from, and handles their responses.
+//! Header sync: selects peers to request headers from, and handles their responses.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
-use quarry_core::primitives::{BlockHeader, Decode};
+use quarry_core::primitives::{BlockHash, BlockHeader, Decode, Work};
 
-use super::constants::stall_timeout;
-use super::machine::Sync;
-use super::peer::{HeaderState, NextHeaders, Obstacle, Peer, RequestedClaim};
+use super::claim::Obstacle;
 use super::presync::HeadersPresync;
-use super::types::{HeadersValidationResult, IBD_THRESHOLD, PeerKey, SyncAction, SyncMisbehavior};
+use super::shared::{Peer, Shared};
+use super::timeouts::{Deadline, stall_timeout};
+use super::types::{
+    BetterChain, HeadersValidationResult, IBD_THRESHOLD, PeerKey, PeerStatus, SyncAction,
+    SyncMisbehavior,
+};
 use crate::network::limits::REQUEST_COST;
 use crate::wire::limits::{MAX_HEADERS, MAX_LOCATOR};
 
@@ -21,318 +26,401 @@ const MAX_FORCED_HEADER_DOWNLOADS: usize = 8;
 /// Consecutive unconnecting responses that count as misbehavior. One is normal, because our chain
 /// may have changed since the locator was built.
 const MAX_UNCONNECTED: u32 = 3;
-
+/// Headers requests without a proof after which claims no longer count, so that false ones cannot
+/// pause mining for ever. Those for the presync of a fork twice as long as our chain are added.
+const MAX_UNPROVEN_REQUESTS: usize = 8;
 /// Header download pauses while the sync target is this far ahead of the tip, so that a chain with
 /// withheld blocks cannot grow in memory without bound. It is several download windows.
 const MAX_AHEAD: u32 = 10_000;
 
 const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
 
-impl Peer {
+#[derive(Debug, Default)]
+enum Stage {
+    #[default]
+    Idle,
+    Requested(Deadline),
+    Validating {
+        last: BlockHash,
+        is_full: bool,
+        /// The heights that the presync had covered, if the response continues one.
+        presync_heights: Option<Range<u32>>,
+    },
+}
+
+/// The next headers request to send to a peer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Next {
+    /// Request headers only if the peer claims more work than the sync target.
+    #[default]
+    IfBetter,
+    /// Continue after this header, because the last response was full.
+    After(BlockHash),
+    /// Start from a fresh locator, because the peer sent a block or header that does not connect.
+    Restart,
+}
+
+/// The state of header sync with one peer.
+#[derive(Debug, Default)]
+struct HeaderPeer {
+    stage: Stage,
+    next: Next,
+    /// Presync state, while the peer's chain has not shown enough work to be stored.
+    presync: Option<Box<HeadersPresync>>,
+    /// Consecutive responses with unconnecting headers.
+    unconnected: u32,
+}
+
+impl HeaderPeer {
+    /// The heights that the presync has covered, while one runs.
+    fn presync_heights(&self) -> Option<Range<u32>> {
+        match &self.stage {
+            Stage::Validating {
+                presync_heights, ..
+            } => presync_heights.clone(),
+            Stage::Idle | Stage::Requested(_) => self.presync.as_ref().map(|it| it.heights()),
+        }
+    }
+
     /// Whether the peer occupies a header download slot. A presync does not, because its chain may
     /// be arbitrarily long and worthless.
-    fn uses_header_slot(&self) -> bool {
-        match self.header_state {
-            HeaderState::Idle => false,
-            HeaderState::Requested { stalled, .. } => !stalled && self.presync.is_none(),
-            HeaderState::Validating { in_presync, .. } => !in_presync,
-        }
+    fn uses_slot(&self) -> bool {
+        !matches!(
+            self.stage,
+            Stage::Idle | Stage::Requested(Deadline::Stalled)
+        ) && self.presync_heights().is_none()
+    }
+
+    /// Whether nothing speaks against the peer's claim. In a presync, the peer has delivered
+    /// headers already, so a request must fail instead of just being slow.
+    fn is_credible(&self, peer: &Peer, now: Duration) -> bool {
+        peer.stalls <= self.presync_heights().is_some().into() && peer.obstacle(now).is_none()
     }
 }
 
-impl Sync {
-    pub(super) fn drive_headers(&mut self, now: Duration, out: &mut Vec<SyncAction>) {
-        let snapshot = &self.snapshot;
-        if snapshot.goal_height.saturating_sub(snapshot.tip_height) >= MAX_AHEAD {
-            return;
-        }
-        let mut candidates: Vec<_> = self
-            .peers
-            .iter()
-            .filter(|(_, peer)| {
-                peer.may_request_headers(now)
-                    && (peer.next != NextHeaders::IfBetter || self.claims_more(peer))
-            })
-            .collect();
-        // Prefer downloads in progress, then peers without setbacks, then the most claimed work.
-        candidates.sort_by_key(|(_, peer)| {
-            let is_forced = peer.next != NextHeaders::IfBetter;
-            let is_doubtful = peer.is_contradicted || peer.invalid_chain.is_some();
-            let work = Reverse(peer.claimed.work);
-            (!is_forced, peer.stalls, is_doubtful, work)
+#[derive(Debug, Default)]
+pub(super) struct HeaderSync {
+    /// Has the same keys as [`Shared::peers`].
+    peers: BTreeMap<PeerKey, HeaderPeer>,
+    /// Headers requests for credible claims since a peer last proved a better chain. Each new tip
+    /// takes one off, so that a bad link does not count for ever.
+    unproven_requests: usize,
+}
+
+impl HeaderSync {
+    pub(super) fn add_peer(&mut self, key: PeerKey) {
+        self.peers.entry(key).or_default();
+    }
+
+    pub(super) fn remove_peer(&mut self, key: PeerKey) {
+        self.peers.remove(&key);
+    }
+
+    fn all<'a>(
+        &'a self,
+        shared: &'a Shared,
+    ) -> impl Iterator<Item = (PeerKey, &'a Peer, &'a HeaderPeer)> + Clone {
+        let pairs = shared.peers.iter().zip(self.peers.values());
+        pairs.map(|((key, peer), state)| (*key, peer, state))
+    }
+
+    pub(super) fn presync_height(&self, key: PeerKey) -> Option<u32> {
+        Some(self.peers.get(&key)?.presync_heights()?.end)
+    }
+
+    pub(super) fn presync_bytes(&self) -> usize {
+        let presyncs = self.peers.values().filter_map(|it| it.presync.as_ref());
+        presyncs.map(|presync| presync.bytes()).sum()
+    }
+
+    fn believes(&self, shared: &Shared, peer: &Peer, state: &HeaderPeer) -> bool {
+        let for_fork = 4 * shared.snapshot.tip_height as usize / MAX_HEADERS;
+        state.is_credible(peer, shared.now)
+            && self.unproven_requests <= MAX_UNPROVEN_REQUESTS + for_fork
+    }
+
+    /// The best chain whose headers are arriving: from a peer that `is_trusted`, or during IBD from
+    /// any peer that has sent some.
+    pub(super) fn best_claim(
+        &self,
+        shared: &Shared,
+        is_in_ibd: bool,
+        is_trusted: impl Fn(PeerKey) -> bool,
+    ) -> Option<BetterChain> {
+        let claims = self.all(shared).filter(|(key, peer, state)| {
+            peer.claim.is_better(&shared.snapshot)
+                && (is_trusted(*key) && self.believes(shared, peer, state)
+                    || is_in_ibd && peer.claim.sent_work().is_some())
         });
-        let next = |(key, peer): (&PeerKey, &Peer)| (*key, peer.next);
-        let candidates: Vec<_> = candidates.into_iter().map(next).collect();
-        for (key, next) in candidates {
-            self.request_headers(now, key, next, out);
+        let tip = shared.snapshot.tip_height;
+        let presyncs = claims.clone().filter_map(|(.., it)| it.presync_heights());
+        let fork = presyncs.map(|heights| heights.start).fold(tip, u32::min);
+        let ends = claims.map(|(_, peer, _)| peer.claim.status());
+        Some(BetterChain::new(ends.max_by_key(|it| it.work)?, fork, tip))
+    }
+
+    pub(super) const fn on_new_tip(&mut self) {
+        self.unproven_requests = self.unproven_requests.saturating_sub(1);
+    }
+
+    pub(super) fn on_unknown_parent(&mut self, key: PeerKey) {
+        // Do not restart a presync, or every newly mined block would reset it.
+        if self
+            .peers
+            .get(&key)
+            .is_some_and(|it| it.next == Next::IfBetter && it.presync.is_none())
+        {
+            self.restart(key);
         }
     }
 
-    fn request_headers(
-        &mut self,
-        now: Duration,
-        key: PeerKey,
-        next: NextHeaders,
-        out: &mut Vec<SyncAction>,
-    ) {
-        let Some(peer) = self.peers.get(&key) else {
-            return;
-        };
-        let tip = peer.claimed.best_hash;
-        let next = match &peer.presync {
-            Some(presync) => NextHeaders::After(presync.next()),
-            None => next,
-        };
-        let active = self.peers.values().filter(|peer| peer.uses_header_slot());
-        let limit = match next {
-            _ if peer.presync.is_some() => usize::MAX,
-            NextHeaders::IfBetter => MAX_HEADER_DOWNLOADS,
-            NextHeaders::After(_) | NextHeaders::Restart => MAX_FORCED_HEADER_DOWNLOADS,
-        };
-        let (mut count, mut same, mut is_covered) = (0, false, false);
-        let height = peer.claimed.best_height;
-        let is_near = |other: &Peer| other.claimed.best_height.abs_diff(height) <= IBD_THRESHOLD;
-        for peer in active {
-            count += 1;
-            same |= peer.claimed.best_hash == tip;
-            is_covered |= peer.sent.is_some() && is_near(peer);
+    pub(super) fn restart(&mut self, key: PeerKey) {
+        self.peers
+            .entry(key)
+            .and_modify(|it| it.next = Next::Restart);
+    }
+
+    /// Extends the deadlines of the requests to the peers that match `which`.
+    pub(super) fn extend(&mut self, until: Duration, which: impl Fn(PeerKey) -> bool) {
+        for (_, state) in self.peers.iter_mut().filter(|(key, _)| which(**key)) {
+            if let Stage::Requested(deadline) = &mut state.stage {
+                deadline.extend_to(until);
+            }
         }
-        // While we are far behind, each new block has an unknown parent and changes the tips. It must
-        // not make every peer send the whole chain.
-        let is_far = height.saturating_sub(self.snapshot.best_header_height) as usize > MAX_HEADERS;
+    }
+
+    pub(super) fn check_stalls(&mut self, shared: &mut Shared) {
+        for (peer, state) in shared.peers.values_mut().zip(self.peers.values_mut()) {
+            if let Stage::Requested(deadline) = &mut state.stage
+                && deadline.expire(shared.now)
+            {
+                peer.stalls = peer.stalls.saturating_add(1);
+            }
+        }
+    }
+
+    /// Sends all requests that are possible now.
+    pub(super) fn drive(&mut self, shared: &mut Shared) {
+        let (now, snapshot) = (shared.now, &shared.snapshot);
+        let mut candidates = Vec::new();
+        for ((key, peer), state) in shared.peers.iter_mut().zip(self.peers.values()) {
+            let is_idle = matches!(state.stage, Stage::Idle);
+            peer.claim.expire_doubts(now, !is_idle);
+            let (claim, is_forced) = (&peer.claim, state.next != Next::IfBetter);
+            if is_idle
+                && peer.paused_until <= now
+                && !claim.is_too_low(now)
+                && (is_forced || claim.is_better(snapshot))
+            {
+                let work = Reverse(claim.status().work);
+                candidates.push((!is_forced, peer.stalls, claim.is_doubtful(), work, *key));
+            }
+        }
+        if snapshot.goal_height.saturating_sub(snapshot.tip_height) >= MAX_AHEAD {
+            return;
+        }
+        // Prefer downloads in progress, then peers without setbacks, then the most claimed work.
+        candidates.sort();
+        for (.., key) in candidates {
+            self.request(shared, key);
+        }
+    }
+
+    /// Requests headers from a peer, unless enough others are sending them.
+    fn request(&mut self, shared: &mut Shared, key: PeerKey) {
+        let (peer, state) = (&shared.peers[&key], &self.peers[&key]);
+        let (now, snapshot, claimed) = (shared.now, &shared.snapshot, peer.claim.status());
+        let (next, limit) = match (&state.presync, state.next) {
+            (Some(presync), _) => (Next::After(presync.next()), usize::MAX),
+            (None, Next::IfBetter) => (Next::IfBetter, MAX_HEADER_DOWNLOADS),
+            (None, next) => (next, MAX_FORCED_HEADER_DOWNLOADS),
+        };
+        let height = claimed.best_height;
+        let is_near = |it: &Peer| it.claim.status().best_height.abs_diff(height) <= IBD_THRESHOLD;
+        let (mut count, mut same, mut is_covered) = (0, false, false);
+        for (_, other, _) in self.all(shared).filter(|(.., it)| it.uses_slot()) {
+            count += 1;
+            same |= other.claim.status().best_hash == claimed.best_hash;
+            is_covered |= other.claim.sent_work().is_some() && is_near(other);
+        }
+        // While we are far behind, each new block has an unknown parent and changes the tips. It
+        // must not make every peer send the whole chain.
+        let is_far = height.saturating_sub(snapshot.best_header_height) as usize > MAX_HEADERS;
         // Two presyncs of a chain suffice, in case one peer is slow. Only older peers count, so new
         // ones cannot keep it back.
-        let older = self.peers.range(..key).filter(|(_, it)| {
-            it.is_in_presync() && it.stalls == 0 && it.is_credible(now) && is_near(it)
+        let presyncs = self.all(shared).filter(|(other, peer, state)| {
+            let is_running = state.presync_heights().is_some() && peer.stalls == 0;
+            *other < key && is_running && state.is_credible(peer, now) && is_near(peer)
         });
-        let is_presynced = self.claims_more(peer) && older.count() >= 2;
-        if is_presynced || is_far && (same || is_covered) && peer.presync.is_none() {
-            self.peers
-                .entry(key)
-                .and_modify(|peer| (peer.next, peer.presync) = (NextHeaders::IfBetter, None));
+        let is_better = peer.claim.is_better(snapshot);
+        let is_presynced = presyncs.count() >= 2;
+        if is_better && is_presynced || is_far && (same || is_covered) && state.presync.is_none() {
+            let stop = |it: &mut HeaderPeer| (it.next, it.presync) = (Next::IfBetter, None);
+            self.peers.entry(key).and_modify(stop);
             return;
         }
         // Two peers with the same tip would send the same headers.
-        let redundant = same && next == NextHeaders::IfBetter;
-        if count >= limit || redundant || !self.may_request() {
+        if count >= limit || same && next == Next::IfBetter || !shared.may_request() {
             return;
         }
         let after = match next {
-            NextHeaders::After(hash) => Some(hash),
-            NextHeaders::IfBetter | NextHeaders::Restart => peer.invalid_chain.map(|it| it.last),
+            Next::After(hash) => Some(hash),
+            Next::IfBetter | Next::Restart => peer.claim.invalid_tip(),
         };
-        let locator = after
-            .into_iter()
-            .chain(self.snapshot.locator.iter().copied());
+        let locator = after.iter().chain(&snapshot.locator).copied();
         let locator = locator.take(MAX_LOCATOR).collect();
-        let claim = RequestedClaim {
-            status: peer.claimed,
-            is_better: self.claims_more(peer),
-        };
-        let is_awaited = claim.is_better && self.believes(peer);
-        let request = self.request_id();
-        let Some(peer) = self.peers.get_mut(&key) else {
+        let is_awaited = is_better && self.believes(shared, peer, state);
+        let request = shared.request_id();
+        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
             return;
         };
         if !peer.quota.try_acquire(now, REQUEST_COST) {
             return;
         }
-        peer.next = NextHeaders::IfBetter;
         self.unproven_requests += usize::from(is_awaited);
-        peer.requested_claim = Some(claim);
-        peer.header_state = HeaderState::Requested {
-            stall_at: now + stall_timeout(peer.stalls),
-            stalled: false,
-        };
-        self.record_headers_request(request, key);
-        out.push(SyncAction::RequestHeaders {
+        peer.claim.on_headers_requested(is_better);
+        state.next = Next::IfBetter;
+        state.stage = Stage::Requested(Deadline::At(now + stall_timeout(peer.stalls)));
+        shared.requests.insert(request, key);
+        shared.actions.push(SyncAction::RequestHeaders {
             peer: key,
             request,
             locator,
         });
     }
 
-    pub(super) fn check_header_stalls(&mut self, now: Duration) {
-        for peer in self.peers.values_mut() {
-            if let HeaderState::Requested { stall_at, stalled } = &mut peer.header_state
-                && !*stalled
-                && now >= *stall_at
-            {
-                *stalled = true;
-                peer.stalls = peer.stalls.saturating_add(1);
-            }
-        }
+    pub(super) fn on_failed(&mut self, key: PeerKey) {
+        self.peers
+            .entry(key)
+            .and_modify(|it| it.stage = Stage::Idle);
     }
 
-    pub(super) fn on_headers(
+    pub(super) fn on_response(
         &mut self,
-        now: Duration,
+        shared: &mut Shared,
         key: PeerKey,
         headers: Vec<BlockHeader>,
-        out: &mut Vec<SyncAction>,
     ) {
-        let Some(peer) = self.peers.get_mut(&key) else {
+        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
             return;
         };
-        peer.header_state = HeaderState::Idle;
+        state.stage = Stage::Idle;
+        let (now, presync) = (shared.now, state.presync.take());
         peer.quota.charge((headers.len() * HEADER_BYTES) as u64);
         let last = headers.last().map(BlockHeader::hash);
-        if let Some(chain) = peer.invalid_chain
-            && headers.first().is_none_or(|it| it.prev_block == chain.last)
+        if let Some(tip) = peer.claim.invalid_tip()
+            && headers.first().is_none_or(|it| it.prev_block == tip)
         {
-            peer.found_on_invalid(now, last.unwrap_or(chain.last));
-            return;
+            return peer.claim.found_on_invalid(now, last.unwrap_or(tip));
         }
         let Some(last) = last else {
-            let presync = peer.presync.take();
-            self.settle_claim(now, key, presync.as_deref(), presync.is_some(), out);
+            if peer
+                .claim
+                .settle(now, &shared.snapshot, presync.as_deref(), presync.is_some())
+            {
+                shared.penalize(key, SyncMisbehavior::FalseClaim);
+            }
             return;
         };
-        let continuous = headers
+        if headers
             .windows(2)
-            .all(|pair| pair[1].prev_block == pair[0].hash());
-        if !continuous {
-            peer.refute(now);
+            .any(|it| it[1].prev_block != it[0].hash())
+        {
+            peer.claim.refute(now, None);
             peer.back_off(now);
-            out.push(SyncAction::Misbehaved {
-                peer: key,
-                misbehavior: SyncMisbehavior::DiscontinuousHeaders,
-            });
-            return;
+            return shared.penalize(key, SyncMisbehavior::DiscontinuousHeaders);
         }
-        peer.header_state = HeaderState::Validating {
+        state.stage = Stage::Validating {
             last,
-            full: headers.len() >= MAX_HEADERS,
-            in_presync: peer.presync.is_some(),
+            is_full: headers.len() >= MAX_HEADERS,
+            presync_heights: presync.as_ref().map(|it| it.heights()),
         };
-        out.push(SyncAction::ValidateHeaders {
+        let sent_work = peer.claim.sent_work().unwrap_or(Work::ZERO);
+        shared.actions.push(SyncAction::ValidateHeaders {
             peer: key,
             headers,
-            min_work: self.snapshot.goal_work.max(peer.sent_work()),
-            presync: peer.presync.take(),
+            min_work: shared.snapshot.goal_work.max(sent_work),
+            presync,
         });
     }
 
-    pub(super) fn on_headers_validated(
+    /// Records that a peer's headers up to `chain` were stored. `known` is the most work that a sync
+    /// target has had.
+    pub(super) fn on_stored(&mut self, peer: &mut Peer, chain: PeerStatus, known: Work) {
+        let is_proven = peer
+            .claim
+            .requested()
+            .is_some_and(|it| chain.work >= it.work);
+        if is_proven || chain.work > known {
+            self.unproven_requests = 0;
+        }
+        peer.claim.prove_by_headers(chain);
+    }
+
+    pub(super) fn on_validated(
         &mut self,
-        now: Duration,
+        shared: &mut Shared,
         key: PeerKey,
         result: HeadersValidationResult,
         presync: Option<Box<HeadersPresync>>,
-        out: &mut Vec<SyncAction>,
     ) {
-        let goes_on = presync.as_ref().is_none_or(|presync| {
-            self.peers
-                .get(&key)
-                .is_some_and(|peer| self.should_continue_presync(peer, presync))
-        });
-        let Some(peer) = self.peers.get_mut(&key) else {
+        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
             return;
         };
-        let HeaderState::Validating {
+        let Stage::Validating {
             last,
-            full,
-            in_presync,
-        } = std::mem::replace(&mut peer.header_state, HeaderState::Idle)
+            is_full,
+            presync_heights,
+        } = std::mem::take(&mut state.stage)
         else {
             return;
         };
-        let misbehavior = match result {
+        let (now, snapshot) = (shared.now, &shared.snapshot);
+        let (misbehavior, obstacle) = match result {
             HeadersValidationResult::Accepted => {
                 peer.stalls = 0;
-                peer.invalid_chain = None;
+                peer.claim.on_valid_headers(presync.is_none());
                 if presync.is_none() {
-                    peer.unconnected = 0;
-                    peer.obstacle = None;
+                    state.unconnected = 0;
                 }
-                let is_redownload_starting = presync
-                    .as_ref()
-                    .is_some_and(|presync| presync.is_redownload_starting());
-                if (full || is_redownload_starting) && goes_on {
-                    let next = presync.as_ref().map_or(last, |presync| presync.next());
-                    peer.next = NextHeaders::After(next);
-                    peer.presync_heights = presync.as_ref().map_or(0..0, |it| it.heights());
-                    peer.presync = presync;
-                } else {
-                    self.settle_claim(now, key, presync.as_deref(), in_presync, out);
+                // A presync continues only while the claim is better, and only up to its height.
+                let goes_on = presync.as_ref().map_or(is_full, |presync| {
+                    (is_full || presync.is_redownload_starting())
+                        && peer.claim.is_better(snapshot)
+                        && presync.height() < peer.claim.status().best_height
+                });
+                let was_long = presync_heights.is_some();
+                if goes_on {
+                    state.next = Next::After(presync.as_ref().map_or(last, |it| it.next()));
+                    state.presync = presync;
+                } else if peer
+                    .claim
+                    .settle(now, snapshot, presync.as_deref(), was_long)
+                {
+                    shared.penalize(key, SyncMisbehavior::FalseClaim);
                 }
                 return;
             }
             HeadersValidationResult::Unconnected => {
-                peer.unconnected += 1;
-                if peer.unconnected < MAX_UNCONNECTED {
-                    peer.next = NextHeaders::Restart;
+                state.unconnected += 1;
+                if state.unconnected < MAX_UNCONNECTED {
+                    state.next = Next::Restart;
                     return;
                 }
-                peer.unconnected = 0;
-                SyncMisbehavior::UnconnectedHeaders
+                state.unconnected = 0;
+                (SyncMisbehavior::UnconnectedHeaders, None)
             }
-            HeadersValidationResult::Invalid => {
-                peer.obstacle = Some(Obstacle::InvalidBlock);
-                SyncMisbehavior::InvalidHeaders
-            }
-            HeadersValidationResult::OtherChain => SyncMisbehavior::FalseClaim,
-            HeadersValidationResult::OnInvalid => {
-                peer.found_on_invalid(now, last);
-                return;
-            }
-            HeadersValidationResult::Future => {
-                peer.found_in_future(now);
-                return;
-            }
-            HeadersValidationResult::OurFault => {
-                peer.back_off(now);
-                return;
-            }
+            HeadersValidationResult::Invalid => (
+                SyncMisbehavior::InvalidHeaders,
+                Some(Obstacle::InvalidBlock),
+            ),
+            HeadersValidationResult::OtherChain => (SyncMisbehavior::FalseClaim, None),
+            HeadersValidationResult::OnInvalid => return peer.claim.found_on_invalid(now, last),
+            HeadersValidationResult::Future => return peer.claim.found_in_future(now),
+            HeadersValidationResult::OurFault => return peer.back_off(now),
         };
-        peer.refute(now);
+        peer.claim.refute(now, obstacle);
         peer.back_off(now);
-        out.push(SyncAction::Misbehaved {
-            peer: key,
-            misbehavior,
-        });
-    }
-
-    /// A presync continues only while the peer claims more work than the sync target, and only up
-    /// to its claimed height.
-    fn should_continue_presync(&self, peer: &Peer, presync: &HeadersPresync) -> bool {
-        self.claims_more(peer) && presync.height() < peer.claimed.best_height
-    }
-
-    /// Checks the claim that a peer had made at the time of the request, now that it has sent all its
-    /// headers. `was_long` is whether that took a presync of several responses.
-    fn settle_claim(
-        &mut self,
-        now: Duration,
-        key: PeerKey,
-        presync: Option<&HeadersPresync>,
-        was_long: bool,
-        out: &mut Vec<SyncAction>,
-    ) {
-        let is_open = self.peers.get(&key).is_some_and(|it| self.claims_more(it));
-        let Some(peer) = self.peers.get_mut(&key).filter(|_| is_open) else {
-            return;
-        };
-        let Some(claim) = peer.requested_claim.filter(|claim| claim.is_better) else {
-            return;
-        };
-        let claim = claim.status;
-        // A chain may match the claim and still have too little work, as for a peer in IBD.
-        if let Some(presync) = presync.filter(|presync| presync.work() >= claim.work) {
-            peer.wait_for_more(now, presync.min_work());
-        } else if claim.work <= self.snapshot.best_header_work {
-            // An empty response is honest if we already have all the peer's headers.
-            peer.refute_requested(now, false);
-        } else if !std::mem::replace(&mut peer.is_contradicted, true) && !was_long {
-            // The peer may have invalidated a block just before it responded.
-            peer.refute_requested(now, true);
-        } else {
-            peer.refute_requested(now, false);
-            peer.obstacle = Some(Obstacle::Undelivered);
-            out.push(SyncAction::Misbehaved {
-                peer: key,
-                misbehavior: SyncMisbehavior::FalseClaim,
-            });
-        }
+        shared.penalize(key, misbehavior);
     }
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use quarry_core::primitives::{Block, BlockHash, BlockHeader, Work};
+use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode, Work};
 
-use super::downloads::BlocksResponse;
 use super::presync::HeadersPresync;
+use crate::chain::PreparedBlock;
 
 /// Identifies a connected peer. Keys are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -72,63 +72,88 @@ pub struct ChainSnapshot {
     pub missing: Vec<(u32, BlockHash)>,
 }
 
+/// A block that a peer has sent.
+#[derive(Debug)]
+pub(crate) struct Download {
+    pub(super) block: Arc<Block>,
+    pub(super) hash: BlockHash,
+    /// Size of the block and its signature hints.
+    pub(super) bytes: usize,
+    pub(super) prepared: Option<Box<PreparedBlock>>,
+}
+
+impl Download {
+    /// A block that is ready for the chain, and took `bytes` in its response.
+    pub(crate) fn prepared(prepared: PreparedBlock, bytes: usize) -> Self {
+        Self {
+            block: Arc::clone(prepared.block()),
+            hash: prepared.hash(),
+            bytes,
+            prepared: Some(Box::new(prepared)),
+        }
+    }
+
+    pub(super) fn unprepared(block: Arc<Block>) -> Self {
+        Self {
+            hash: block.hash(),
+            bytes: block.encoded_len(),
+            block,
+            prepared: None,
+        }
+    }
+}
+
+/// A decoded blocks response.
+#[derive(Debug)]
+pub(crate) struct BlocksResponse {
+    pub(crate) blocks: Vec<Download>,
+    /// Whether the peer left this response's size out of its quota for us.
+    pub(crate) is_unmetered: bool,
+}
+
+impl BlocksResponse {
+    /// A metered response whose blocks have not been prepared for the chain.
+    pub(super) fn unprepared(blocks: Vec<Arc<Block>>) -> Self {
+        Self {
+            blocks: blocks.into_iter().map(Download::unprepared).collect(),
+            is_unmetered: false,
+        }
+    }
+}
+
 /// An input to the sync state machine.
 #[derive(Debug)]
 pub(crate) enum SyncEvent {
     /// A peer sent its status, in the handshake or a poll.
-    PeerStatus {
-        /// The peer.
-        peer: PeerKey,
-        /// The chain that the peer claims.
-        status: PeerStatus,
-    },
+    PeerStatus { peer: PeerKey, status: PeerStatus },
     /// A peer sent or referenced a header that we know to be valid, so it should have the chain up
     /// to it. This can differ from its latest status. A peer that only relayed the header may lack
     /// the blocks.
-    PeerHas {
-        /// The peer.
-        peer: PeerKey,
-        /// The chain ending at that header.
-        status: PeerStatus,
-    },
+    PeerHas { peer: PeerKey, status: PeerStatus },
     /// A peer disconnected. Its requests need no failure events.
-    PeerGone {
-        /// The peer.
-        peer: PeerKey,
-    },
+    PeerGone { peer: PeerKey },
     /// A new snapshot of the local chain.
     Snapshot(ChainSnapshot),
     /// A peer sent a block or header with an unknown parent, or one that we dropped under load.
-    UnknownParent {
-        /// The peer.
-        peer: PeerKey,
-    },
+    UnknownParent { peer: PeerKey },
     /// A headers response arrived.
     HeadersReceived {
-        /// The completed request.
         request: RequestId,
-        /// The headers, up to the protocol's limit.
         headers: Vec<BlockHeader>,
     },
     /// A blocks response arrived.
     BlocksReceived {
-        /// The completed request.
         request: RequestId,
-        /// The blocks that the peer sent.
         response: BlocksResponse,
     },
     /// A request failed.
     RequestFailed {
-        /// The failed request.
         request: RequestId,
-        /// The kind of failure.
         failure: RequestFailure,
     },
     /// Header validation has finished.
     HeadersValidated {
-        /// The peer that sent the headers.
         peer: PeerKey,
-        /// The validation result.
         result: HeadersValidationResult,
         /// Presync state to use with the next response, if the chain has not been fully verified.
         presync: Option<Box<HeadersPresync>>,
@@ -139,7 +164,6 @@ pub(crate) enum SyncEvent {
     },
     /// Block validation has finished, with a result for each block up to the first failure.
     BlocksValidated {
-        /// The validation results by block hash.
         results: Vec<(BlockHash, BlockValidationResult)>,
         /// The chain state after validation.
         snapshot: ChainSnapshot,
@@ -201,18 +225,13 @@ pub enum BlockValidationResult {
 pub(crate) enum SyncAction {
     /// Request headers from a peer.
     RequestHeaders {
-        /// The peer.
         peer: PeerKey,
-        /// The ID to use in the response or failure event.
         request: RequestId,
-        /// The block locator.
         locator: Vec<BlockHash>,
     },
     /// Request blocks from a peer.
     RequestBlocks {
-        /// The peer.
         peer: PeerKey,
-        /// The ID to use in the response or failure event.
         request: RequestId,
         /// The block hashes, in chain order.
         hashes: Vec<BlockHash>,
@@ -220,7 +239,6 @@ pub(crate) enum SyncAction {
     /// Validate headers and store those with enough proven work (see
     /// [`check_work`](super::check_work)).
     ValidateHeaders {
-        /// The peer that sent the headers.
         peer: PeerKey,
         /// A non-empty, contiguous sequence of headers.
         headers: Vec<BlockHeader>,
@@ -239,9 +257,7 @@ pub(crate) enum SyncAction {
     },
     /// Penalize a peer.
     Misbehaved {
-        /// The peer.
         peer: PeerKey,
-        /// The violation.
         misbehavior: SyncMisbehavior,
     },
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quarry_core::primitives::BlockHash;
 
-use super::constants::WITHHOLD_TIMEOUT;
+use super::timeouts::WITHHOLD_TIMEOUT;
 
 /// Base time for which chains through an unavailable block are excluded. They are retried, with a
 /// doubled pause, because a peer that has the block may have connected.

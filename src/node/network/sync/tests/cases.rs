@@ -5,10 +5,10 @@ use quarry_core::primitives::{Block, BlockHash};
 
 use super::headers::{NOW, branch, flat, work};
 use super::sim::{Behaviour, World};
-use crate::network::sync::downloads::{BlocksResponse, MAX_VALIDATING};
+use crate::network::sync::downloads::MAX_VALIDATING;
 use crate::network::sync::{
-    Action, Event, HeadersValidationResult, PeerKey, PeerStatus, SyncEvent, SyncMisbehavior,
-    SyncState, check_headers_work,
+    Action, BlocksResponse, Event, HeadersValidationResult, PeerKey, PeerStatus, SyncEvent,
+    SyncMisbehavior, SyncState, check_headers_work,
 };
 
 #[test]

@@ -2,8 +2,7 @@
 
 use super::headers::{branch, flat};
 use super::sim::{Behaviour, World};
-use crate::network::progress::Progress;
-use crate::network::sync::{Arrivals, PeerKey, Reconstructing};
+use crate::network::sync::{Arrivals, PeerKey, Progress, Reconstructing};
 use crate::network::testing::ms;
 
 /// Connects a peer with `length` blocks, and lets its block responses take `delay` ms.

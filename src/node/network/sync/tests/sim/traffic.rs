@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::links::Message;
 use super::world::World;
-use crate::network::progress::{ReceivedBytes, ResponseMeter};
+use crate::network::req_resp::{ReceivedBytes, ResponseMeter};
 use crate::network::sync::{Arrivals, RequestId};
 use crate::network::testing::ms;
 

@@ -1,0 +1,82 @@
+//! What header sync and block download share: the peers, the chain snapshot and the requests.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quarry_core::util::TokenBucket;
+
+use super::claim::{Claim, Obstacle};
+use super::timeouts::stall_timeout;
+use super::types::{ChainSnapshot, PeerKey, PeerStatus, RequestId, SyncAction, SyncMisbehavior};
+use crate::network::limits::chain_quota;
+
+/// Safety bound on requests in flight, far above what the download windows allow.
+const MAX_REQUESTS: usize = 512;
+/// Consecutive stalls and failures after which a peer counts as not delivering.
+const MAX_STALLS: u32 = 3;
+
+/// The state of a peer that affects requests of both kinds.
+#[derive(Debug)]
+pub(super) struct Peer {
+    pub(super) claim: Claim,
+    /// Consecutive stalls and failures.
+    pub(super) stalls: u32,
+    /// No request is sent before this time.
+    pub(super) paused_until: Duration,
+    /// Limits our downloads to 80% of the peer's serving quota.
+    pub(super) quota: TokenBucket,
+}
+
+impl Peer {
+    pub(super) fn new(status: PeerStatus) -> Self {
+        Self {
+            claim: Claim::new(status),
+            stalls: 0,
+            paused_until: Duration::ZERO,
+            quota: chain_quota().with_margin(),
+        }
+    }
+
+    /// What keeps us from following this peer's chain, assuming that it has more work than ours.
+    pub(super) fn obstacle(&self, now: Duration) -> Option<Obstacle> {
+        let is_silent = self.stalls >= MAX_STALLS;
+        self.claim
+            .obstacle(now)
+            .or(is_silent.then_some(Obstacle::Undelivered))
+    }
+
+    /// Records a stall or failure and pauses requests to the peer.
+    pub(super) fn back_off(&mut self, now: Duration) {
+        self.paused_until = self.paused_until.max(now + stall_timeout(self.stalls));
+        self.stalls = self.stalls.saturating_add(1);
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) snapshot: ChainSnapshot,
+    pub(super) peers: BTreeMap<PeerKey, Peer>,
+    /// The requests in flight, of both kinds.
+    pub(super) requests: BTreeMap<RequestId, PeerKey>,
+    pub(super) last_request: u64,
+    /// The time of the latest event or tick.
+    pub(super) now: Duration,
+    /// The actions that it has caused.
+    pub(super) actions: Vec<SyncAction>,
+}
+
+impl Shared {
+    pub(super) fn may_request(&self) -> bool {
+        self.requests.len() < MAX_REQUESTS
+    }
+
+    pub(super) fn request_id(&mut self) -> RequestId {
+        self.last_request += 1;
+        RequestId(self.last_request)
+    }
+
+    pub(super) fn penalize(&mut self, peer: PeerKey, misbehavior: SyncMisbehavior) {
+        self.actions
+            .push(SyncAction::Misbehaved { peer, misbehavior });
+    }
+}

@@ -1,0 +1,58 @@
+//! When a request counts as stalled, and how long sync waits before it tries again.
+
+use std::time::Duration;
+
+use crate::network::limits::STALL_TIMEOUT;
+
+/// Each stall doubles the timeout, up to 2 s × 2^5 = 64 s.
+const MAX_DOUBLINGS: u32 = 5;
+/// Base delay before requesting a block again that no peer had. It is short because a peer that
+/// relays an announcement has the block moments later.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// A peer that delivers no requested block for this long, which exceeds the request timeout, is
+/// withholding its chain. That chain is then not chosen as the sync target.
+pub(super) const WITHHOLD_TIMEOUT: Duration = Duration::from_secs(40);
+
+/// A response that is arriving in time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Progress {
+    /// When the request counts as stalled, unless more of the response arrives.
+    pub(crate) until: Duration,
+    /// Whether a payload has begun to arrive. Otherwise the request is only within its round trip.
+    pub(crate) is_receiving: bool,
+}
+
+/// Says when a request is overdue. A stalled request stays open, and a late response is accepted,
+/// but other peers are tried too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Deadline {
+    At(Duration),
+    Stalled,
+}
+
+impl Deadline {
+    pub(super) fn extend_to(&mut self, until: Duration) {
+        if let Self::At(at) = self {
+            *at = until.max(*at);
+        }
+    }
+
+    /// Marks an overdue request as stalled. Returns whether it has stalled just now.
+    pub(super) fn expire(&mut self, now: Duration) -> bool {
+        let is_overdue = matches!(*self, Self::At(at) if now >= at);
+        if is_overdue {
+            *self = Self::Stalled;
+        }
+        is_overdue
+    }
+}
+
+/// [`STALL_TIMEOUT`] doubled `times` times, up to the limit.
+pub(super) fn stall_timeout(times: u32) -> Duration {
+    STALL_TIMEOUT * (1 << times.min(MAX_DOUBLINGS))
+}
+
+/// [`RETRY_DELAY`] doubled `times` times, up to 3.2 s.
+pub(super) fn retry_after(times: u32) -> Duration {
+    RETRY_DELAY * (1 << times.min(6))
+}
