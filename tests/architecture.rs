@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quarry_core::util::log::Target;
+
 /// Each module and the modules of its own crate that it may import, lowest layer first.
 const LAYERS: &[(&str, &str)] = &[
     ("core/util", ""),
@@ -145,71 +147,119 @@ fn layers_import_only_lower_layers() {
     }
 }
 
-/// Returns the paths that start with `self::`, `super::` or `crate::` in `code`, with groups expanded.
-fn relative_paths(code: &str) -> Vec<String> {
+/// Expands the groups in the tree of a `use` declaration.
+fn expand(tree: &str) -> Vec<String> {
+    let Some((prefix, group)) = tree.split_once('{') else {
+        return vec![tree.trim().to_owned()];
+    };
+    let mut depth = 0;
+    let items = group[..group.rfind('}').unwrap()].split(|c| {
+        depth += i32::from(c == '{') - i32::from(c == '}');
+        c == ',' && depth == 0
+    });
+    let paths = items.flat_map(expand).filter(|path| !path.is_empty());
+    paths
+        .map(|path| format!("{}{path}", prefix.trim()))
+        .collect()
+}
+
+/// Returns the paths that `code` imports, and then those that it spells out from `super` or `crate`.
+fn paths(code: &str) -> Vec<String> {
     let is_path = |c: char| c.is_alphanumeric() || matches!(c, '_' | ':');
     let mut paths = Vec::new();
-    for start in ["self::", "super::", "crate::"] {
+    for start in ["use ", "self::", "super::", "crate::"] {
         for (at, _) in code.match_indices(start) {
-            if code[..at].ends_with(is_path) || code[..at].ends_with("pub(in ") {
-                continue;
-            }
-            let rest = code[at..].trim_start_matches(is_path);
-            let path = &code[at..code.len() - rest.len()];
-            match rest.strip_prefix('{').and_then(|rest| rest.split_once('}')) {
-                Some((group, _)) => {
-                    let items = group
-                        .split(',')
-                        .filter_map(|item| item.split_whitespace().next());
-                    paths.extend(items.map(|item| format!("{path}{item}")));
+            let (before, rest) = code.split_at(at);
+            let line = before.rsplit('\n').next().unwrap().trim();
+            if let Some(tree) = rest.strip_prefix("use ") {
+                if line.is_empty() || line.starts_with("pub") && !line.contains('"') {
+                    paths.extend(expand(tree.split(';').next().unwrap()));
                 }
-                None => paths.push(path.to_owned()),
+            } else if !before.ends_with(is_path)
+                && !before.ends_with("use ")
+                && !before.ends_with("pub(in ")
+            {
+                paths.push(rest.split(|c| !is_path(c)).next().unwrap().to_owned());
             }
         }
     }
     paths
 }
 
-/// Maps each file of the four lower crates to the files of its crate that it imports.
-fn imports() -> BTreeMap<String, BTreeSet<String>> {
-    let files = ["core", "node", "sim", "lab"]
+/// Returns the file of this crate that `path` leads to from `file`. With `follows`, that is the file
+/// that defines a re-exported item.
+fn resolve(
+    files: &BTreeMap<String, Vec<String>>,
+    file: &str,
+    path: &str,
+    follows: bool,
+) -> Option<String> {
+    let mut module = file.to_owned();
+    for (index, part) in path.split(" as ").next()?.split("::").enumerate() {
+        match part {
+            "self" => {}
+            "crate" => module.truncate(module.find('/')?),
+            "super" => module.truncate(module.rfind('/')?),
+            name if files.contains_key(&format!("{module}/{name}")) => {
+                module += &format!("/{name}")
+            }
+            _ if index == 0 => return None,
+            name => {
+                let is_named =
+                    |it: &&String| *it != path && it.rsplit([':', ' ']).next() == Some(name);
+                let source = files
+                    .get(&module)?
+                    .iter()
+                    .find(is_named)
+                    .filter(|_| follows);
+                return source
+                    .and_then(|it| resolve(files, &module, it, follows))
+                    .or(Some(module));
+            }
+        }
+    }
+    files.contains_key(&module).then_some(module)
+}
+
+/// Maps each file of the four lower crates to the files of its crate that it imports. See [`resolve`].
+fn imports(follows: bool) -> BTreeMap<String, BTreeSet<String>> {
+    let files: BTreeMap<_, _> = ["core", "node", "sim", "lab"]
         .into_iter()
         .flat_map(|krate| sources(&root().join("src").join(krate)))
-        .filter(|path| !path.ends_with("lib.rs"));
-    let code: BTreeMap<_, _> = files
-        .map(|path| (module_of(&path), product_code(&path)))
-        .filter(|(_, code)| !code.is_empty())
+        .filter(|path| !path.ends_with("lib.rs") && !product_code(path).is_empty())
+        .map(|path| (module_of(&path), paths(&product_code(&path))))
         .collect();
-    let imports_of = |file: &String| {
-        // A `mod.rs` re-exports from its children without `self::`.
-        let paths = relative_paths(&code[file].replace("use ", "use self::")).into_iter();
-        let resolve = |path: String| {
-            let mut parts = Vec::from_iter(file.split('/'));
-            for part in path.split("::") {
-                match part {
-                    "self" => {}
-                    "crate" => parts.truncate(1),
-                    "super" => drop(parts.pop()),
-                    name => parts.push(name),
-                }
-            }
-            let mut prefixes = (1..=parts.len()).rev().map(|len| parts[..len].join("/"));
-            prefixes.find(|prefix| code.contains_key(prefix))
-        };
-        paths
-            .filter_map(resolve)
-            .filter(|other| other != file)
-            .collect()
+    let imports_of = |(file, paths): (&String, &Vec<String>)| {
+        let imports = paths
+            .iter()
+            .filter_map(|path| resolve(&files, file, path, follows));
+        (
+            file.clone(),
+            imports.filter(|other| other != file).collect(),
+        )
     };
-    code.keys()
-        .map(|file| (file.clone(), imports_of(file)))
-        .collect()
+    files.iter().map(imports_of).collect()
+}
+
+/// Returns the part of a graph that lies on or between cycles.
+fn cycles(mut graph: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTreeSet<String>> {
+    loop {
+        let imported: BTreeSet<_> = graph.values().flatten().cloned().collect();
+        let (before, files) = (graph.clone(), graph.len());
+        graph.retain(|file, imports| {
+            imports.retain(|import| before.contains_key(import));
+            !imports.is_empty() && imported.contains(file)
+        });
+        if graph.len() == files {
+            return graph;
+        }
+    }
 }
 
 #[test]
 fn modules_import_only_what_their_row_lists() {
     let mut wrong = Vec::new();
-    for (file, imports) in imports() {
+    for (file, imports) in imports(false) {
         let layer = layer_of(&file);
         let row = LAYERS.iter().find(|(name, _)| *name == layer);
         let (_, allowed) = row.unwrap_or_else(|| panic!("src/{layer} is not in the table"));
@@ -265,7 +315,7 @@ fn command_line_simulator_lab_and_explorer_have_no_import_cycle() {
         None => file.to_owned(),
     };
     let mut left: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-    for (file, imports) in imports() {
+    for (file, imports) in imports(false) {
         if ["cli/", "sim/", "lab/", "node/explorer"]
             .iter()
             .any(|it| file.starts_with(it))
@@ -280,15 +330,86 @@ fn command_line_simulator_lab_and_explorer_have_no_import_cycle() {
     assert!(left["lab/nodes/driver"].contains("lab/nodes/controller"));
     assert!(left["lab/nodes"].contains("lab/nodes/driver"));
     assert!(left["explorer/pages"].contains("explorer/site"));
-    // Removing the files that import nothing, or that nothing imports, leaves only the cycles.
-    for _ in 0..left.len() {
-        let all = left.clone();
-        left.retain(|file, imports| {
-            imports.retain(|import| all.contains_key(import));
-            !imports.is_empty() && all.values().any(|others| others.contains(file))
-        });
+    assert_eq!(cycles(left), BTreeMap::new());
+}
+
+#[test]
+fn files_of_the_node_have_no_import_cycle_except_with_their_own_children() {
+    let mut graph = imports(true);
+    graph.retain(|file, _| file.starts_with("node/"));
+    for (file, imports) in &mut graph {
+        let is_below = |a: &str, b: &str| Path::new(a).starts_with(b);
+        imports.retain(|other| !is_below(file, other) && !is_below(other, file));
     }
-    assert!(left.is_empty(), "{left:#?}");
+    // This import goes through two re-exports and a group.
+    assert!(graph["node/network/diagnosis/reporter"].contains("node/network/sync/progress"));
+    assert_eq!(cycles(graph.clone()), BTreeMap::new());
+    let context = graph.get_mut("node/network/context").unwrap();
+    context.insert("node/network/diagnosis/reporter".into());
+    assert!(cycles(graph).contains_key("node/network/context"));
+}
+
+/// The folders of `network`, lowest first.
+const NETWORK: [&str; 9] = [
+    "sync",
+    "discovery",
+    "transport",
+    "relay",
+    "req_resp",
+    "peers",
+    "behaviour",
+    "diagnosis",
+    "service",
+];
+
+/// The logic of all folders lies below their drivers, and each of the two follows [`NETWORK`].
+#[test]
+fn network_folders_import_only_lower_ones() {
+    let rank = |file: &str| {
+        let folder = file.strip_prefix("node/network/")?.split('/').next()?;
+        let is_driver = file.contains("/driver") || ["diagnosis", "service"].contains(&folder);
+        let position = NETWORK.iter().position(|it| *it == folder);
+        let is_file = root().join(format!("src/{file}.rs")).is_file() && file.ends_with(folder);
+        assert!(position.is_some() || is_file, "{folder} is not in the list");
+        Some((is_driver, position?))
+    };
+    for (file, imports) in imports(true) {
+        // A folder's `mod.rs` may re-export from its driver.
+        let others = imports
+            .iter()
+            .filter(|it| !Path::new(it).starts_with(&file));
+        for (import, limit) in others.filter_map(|it| Some((it, rank(&file)?))) {
+            assert!(rank(import) <= Some(limit), "{file} imports {import}");
+            assert!(
+                limit.0 || import != "node/network/context",
+                "{file} is no driver"
+            );
+        }
+    }
+}
+
+/// Users' log filters name the modules of version 0.5.0.
+#[test]
+fn moved_network_modules_keep_their_log_targets() {
+    let mut targets = BTreeSet::new();
+    for path in sources(&root().join("src/node/network")) {
+        if names(&product_code(&path), "log") {
+            let module = format!("quarry_{}", module_of(&path).replace('/', "::"));
+            targets.insert(
+                Target::of(&module)
+                    .as_str()
+                    .replace("quarry::network::", ""),
+            );
+        }
+    }
+    let in_service = "allowed bans block_responses compact connections context decoder diagnosis dialing \
+        discovery gossip mempool_sync port_mapping reporter serving start status_exchange sync \
+        tx_validation validation";
+    let others = "service gossip::outbox discovery::duplicate_id discovery::mdns_ipv6 \
+        discovery::multicast discovery::peers_file";
+    let released = in_service.split(' ').map(|it| format!("service::{it}"));
+    let released = released.chain(others.split(' ').map(String::from));
+    assert_eq!(targets, released.collect());
 }
 
 /// A scenario takes its time and its blocks from the back end, so that a simulator can play it.
@@ -386,10 +507,11 @@ fn network_state_machines_use_no_clock_and_no_libp2p() {
     let src = root().join("src");
     let pure = [
         "node/network/sync",
-        "node/network/compact",
+        "node/network/relay/compact",
+        "node/network/relay/mempool_sync.rs",
         "node/network/req_resp/budget",
-        "node/network/gossip/outbox.rs",
-        "node/network/gossip/recent.rs",
+        "node/network/relay/gossip/outbox.rs",
+        "node/network/relay/gossip/recent.rs",
         "core/util/token_bucket.rs",
     ];
     for path in pure {
@@ -397,7 +519,9 @@ fn network_state_machines_use_no_clock_and_no_libp2p() {
     }
     for path in sources(&src) {
         let relative = path.strip_prefix(&src).expect("it is in src");
-        if !pure.iter().any(|pure| relative.starts_with(pure)) {
+        if !pure.iter().any(|pure| relative.starts_with(pure))
+            || module_of(&path).contains("/driver")
+        {
             continue;
         }
         let code = product_code(&path);
