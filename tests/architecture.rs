@@ -172,8 +172,10 @@ fn paths(code: &str) -> Vec<String> {
             let (before, rest) = code.split_at(at);
             let line = before.rsplit('\n').next().unwrap().trim();
             if let Some(tree) = rest.strip_prefix("use ") {
-                if line.is_empty() || line.starts_with("pub") && !line.contains('"') {
-                    paths.extend(expand(tree.split(';').next().unwrap()));
+                let tree = tree.split(';').next().unwrap();
+                let is_code = tree.chars().all(|c| is_path(c) || "{},* \n".contains(c));
+                if is_code && (line.is_empty() || line.starts_with("pub")) {
+                    paths.extend(expand(tree));
                 }
             } else if !before.ends_with(is_path)
                 && !before.ends_with("use ")

@@ -1,6 +1,6 @@
 //! Keeps the template of the CPU miner or of Stratum up to date with the tip, the mempool and the time.
 //!
-//! After a tip change, miners get an empty template first, then one with transactions.
+//! After a tip change, slow miners get an empty template first, then one with transactions.
 //! The mempool needs milliseconds to process the new block and select transactions. Hashing on the
 //! old tip during that time is wasted, whereas an empty block on the new tip still earns the
 //! subsidy.

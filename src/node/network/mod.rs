@@ -21,7 +21,8 @@
 //! | `service` | the event loop, which calls the drivers, and its start |
 //!
 //! The files beside the folders are shared. Drivers get a `context`, and their tasks return a
-//! `task_result`. The rest of the node has a `handle`. `compat` has the adapters for library users.
+//! `task_result`. `limits` has the timeouts and quotas. The rest of the node has a `handle`, and
+//! `compat` has the adapters for library users.
 //!
 //! Internally, a point in time is the `Duration` since the task started. Times that are stored or
 //! sent to peers are Unix seconds.

@@ -16,6 +16,7 @@
 //! | `activity` | peers, blocks, payments and reorgs, as they concern the operator |
 //! | `signals` | SIGINT, SIGTERM and SIGHUP |
 //! | `fd_limit` | file descriptor limit and its division among servers |
+//! | `memory_limit` | the warning of a low address space limit |
 //! | `database_error` | recognises database failures in an error chain |
 //! | `block_file` | Bitcoin Core's block file format |
 //! | `compat` | the released entry points and names, as adapters |

@@ -1,9 +1,9 @@
 //! Peer management: which peers to have, and when to close or ban them.
 //!
-//! `dialer` and `stale_tip` decide whom to dial. `connection_gate` admits a connection within the
-//! limits of `slots` and `connection_counts`, and `eviction` makes room. The peer enters the `table`
-//! and sends its tip in `driver::status_exchange`, which passes it to sync. `score` prices each kind
-//! of misbehavior and decides on a ban, which `driver::bans` carries out and `bans` remembers.
+//! `finder`, `dialer` and `stale_tip` decide whom to dial. `connection_gate` admits a connection
+//! within the limits of `slots` and `connection_counts`, and `eviction` makes room. The peer enters
+//! the `table`, and sends its tip in `driver::status_exchange`, which passes it to sync. `score` adds
+//! up its misbehavior and decides on a ban, which `driver::bans` carries out and `bans` remembers.
 
 mod activity;
 mod bans;

@@ -63,7 +63,7 @@ impl Misbehavior {
 pub enum BanAction {
     /// The score is below the ban threshold.
     Tolerate,
-    /// Ban the peer, or only log a warning if it is a manual or local peer.
+    /// Ban the peer, or only log a warning if it is a manual, local or allowed peer.
     Ban,
 }
 

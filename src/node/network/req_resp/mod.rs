@@ -3,7 +3,8 @@
 //! `codec` frames each `message`, and times it out at its `deadline`. A `meter` tells whether the
 //! response to one of our requests is still arriving. The `driver` serves a peer's request within
 //! that peer's quota and the `uploads` of all untrusted peers. The request waits in `inbound` until
-//! the memory `budget` has room for its response. `info` is the one protocol that all chains share.
+//! the memory `budget` has room for its response. `service` answers requests for the status and for
+//! addresses at once. `info` is the one protocol that all chains share.
 
 mod budget;
 mod codec;

@@ -509,7 +509,10 @@ impl Service {
         let ctx = &mut self.ctx;
         match result {
             TaskResult::Snapshot(snapshot) => self.sync.on_snapshot(ctx, snapshot),
-            TaskResult::Validated(event) => self.sync.on_validated(ctx, event),
+            TaskResult::Validated(event) => {
+                log_validated(&event);
+                self.sync.on_validated(ctx, event);
+            }
             TaskResult::BlocksDecoded(request, result) => self.sync.on_blocks(ctx, request, result),
             TaskResult::ResponseBuilt {
                 peer,
@@ -760,6 +763,22 @@ impl Service {
                 log::warn!(%error, "cannot write the peers file");
             }
         }
+    }
+}
+
+fn log_validated(event: &SyncEvent) {
+    if let SyncEvent::BlocksValidated { results, snapshot } = event {
+        let (blocks, tip) = (results.len(), snapshot.tip_height);
+        log::debug!(blocks, tip, "blocks validated");
+    } else if let SyncEvent::HeadersValidated {
+        peer,
+        result,
+        snapshot,
+        ..
+    } = event
+    {
+        let best = snapshot.best_header_height;
+        log::debug!(?peer, verdict = ?result, best, "headers validated");
     }
 }
 

@@ -19,6 +19,7 @@ pub enum SyncStage {
     Synced,
     Claimed,
     Downloading,
+    // No peer delivers the blocks of the known headers. This is not a stalled request.
     Stalled,
     BelowMinimumWork,
 }

@@ -38,8 +38,8 @@ impl BanManager {
     }
 
     /// Adds to a peer's misbehavior score and bans it at the threshold, even if it has
-    /// disconnected. Manual and local peers are only logged, since they are the operator's own
-    /// machines.
+    /// disconnected. Manual, local and allowed peers are only logged, since they are the operator's
+    /// own machines.
     pub(crate) fn penalize(
         &mut self,
         ctx: &mut Context,

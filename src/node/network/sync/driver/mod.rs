@@ -225,19 +225,8 @@ impl SyncDriver {
 
     /// Handles the result of a validation task.
     pub(crate) fn on_validated(&mut self, ctx: &mut Context, event: SyncEvent) {
-        if let SyncEvent::BlocksValidated { results, snapshot } = &event {
-            let (blocks, tip) = (results.len(), snapshot.tip_height);
-            log::debug!(blocks, tip, "blocks validated");
-            self.downloaded += blocks;
-        } else if let SyncEvent::HeadersValidated {
-            peer,
-            result,
-            snapshot,
-            ..
-        } = &event
-        {
-            let best = snapshot.best_header_height;
-            log::debug!(?peer, verdict = ?result, best, "headers validated");
+        if let SyncEvent::BlocksValidated { results, .. } = &event {
+            self.downloaded += results.len();
         }
         self.handle(ctx, event);
         ctx.emit(Effect::PublishStatus);
