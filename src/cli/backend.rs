@@ -213,16 +213,14 @@ pub(crate) fn find_node(context: &Context, advice: &str) -> CliResult<Client> {
             ClientError::NotRunning(_) => String::new(),
             _ => format!("{error}\n"),
         };
-        let advice = match network.occupant() {
-            Some(Occupant::Node(pid)) => {
-                let text = "unless it is stopping, it runs in another container, so run this command there";
-                return CliError::Failure(format!("the node (process {pid}) does not respond; {text}"));
-            }
-            Some(_) => "; a command, or a node that is starting, has the database open".to_owned(),
-            None => occupant::hint(context).map_or(advice.to_owned(), |hint| format!("; {hint}")),
-        };
         let dir = context.datadir.path().display();
-        CliError::Failure(format!("{reason}no node is running for network '{name}' in {dir}{advice}"))
+        let absent = format!("{reason}no node is running for network '{name}' in {dir}");
+        let there = "it runs in another container, so run this command there";
+        CliError::Failure(match network.occupant() {
+            Some(Occupant::Node(pid)) => format!("the node (process {pid}) does not respond; unless it is stopping, {there}"),
+            Some(_) => format!("no node responds in {dir}, but a process has the database open; unless that is a command or a starting node, {there}"),
+            None => absent + &occupant::hint(context).map_or(advice.to_owned(), |hint| format!("; {hint}")),
+        })
     })
 }
 

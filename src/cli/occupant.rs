@@ -64,8 +64,10 @@ pub(crate) fn network_hint(datadir: &DataDir, own: Option<&NetworkDir>) -> Optio
     let mut others = datadir.networks().filter(|it| Some(it) != own);
     let network = others.find(|it| matches!(it.occupant(), Some(Occupant::Node(_))))?;
     let (name, chain) = name_and_flag(network.path())?;
+    let is_stored = network.path().parent() == Some(datadir.path());
+    let node = if is_stored { "a" } else { "an ephemeral" };
     Some(format!(
-        "a node of network '{name}' is running here, which other commands reach with --chain {chain}"
+        "{node} node of network '{name}' is running here, which other commands reach with --chain {chain}"
     ))
 }
 

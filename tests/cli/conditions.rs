@@ -246,7 +246,7 @@ fn slow_blocks() {
 #[test]
 fn remembered_setting_and_other_network() {
     let (datadir, other, stranger) = (regtest(110), regtest(0), DataDir::new());
-    let joined = "peer = ['127.0.0.1:1']\nno-mdns = true\n";
+    let joined = "no-mdns = true\n";
     fs::write(datadir.file("regtest/joined.toml"), joined).unwrap();
     let node = Watched::start(datadir, "").with_send();
     let remedy = node.shows("remembered_setting", "mDNS is off");
@@ -263,6 +263,24 @@ fn remembered_setting_and_other_network() {
     node.run(&format!("peers add {at}"));
     node.ends("remembered_setting");
     node.ends("other_network");
+}
+
+#[test]
+fn returning_nodes_of_another_network_start_no_condition_again() {
+    let strangers = [DataDir::new(), DataDir::new()];
+    let nodes = strangers.each_ref().map(|it| it.up(&["--no-mine"]));
+    let [first, second] = nodes.each_ref().map(address);
+    let log = "info,quarry::network::service::connections=debug";
+    let flags = format!("--peer 127.0.0.1:1 --peer {first} --peer {second} --log-level {log}");
+    let node = Watched::start(regtest(1), &flags);
+    node.shows("other_network", "'dev'");
+    node.shows("alone", "cannot be reached");
+    let count = |text: &str| node.read("log").matches(text).count();
+    let dials = || count(" connected peer=");
+    wait_until("both are known", || dials() >= 4);
+    let (before, known) = (count("condition="), dials());
+    wait_until("both are dialed again", || dials() >= known + 3);
+    assert_eq!(count("condition="), before, "{}", node.read("log"));
 }
 
 #[test]

@@ -103,7 +103,13 @@ fn ephemeral_node_neither_sees_nor_changes_stored_data() {
         .fails(1, &["running ephemeral node"]);
     datadir
         .shell("QUARRY_CHAIN= \"$quarry\" stop")
-        .fails(1, &["with --chain regtest"]);
+        .fails(1, &["an ephemeral node", "with --chain regtest"]);
+    assert!(
+        datadir
+            .run(&["doctor"])
+            .stdout
+            .contains("an ephemeral node")
+    );
     datadir.run(&["stop"]).ok();
     assert_eq!(datadir.snapshot(), before);
     assert_eq!(datadir.json(&["status"])["height"], 2);

@@ -135,6 +135,9 @@ fn node_exits_if_only_its_files_are_deleted() {
 fn logs_is_about_the_running_node_or_says_that_it_is_not() {
     let datadir = regtest();
     run(&datadir, UP).ok();
+    let mut follower = datadir.spawn(&["logs", "-f"]);
+    let mut followed = follower.lines();
+    followed.next().unwrap();
     fs::rename(datadir.file("regtest/node.log"), datadir.file("old.log")).unwrap();
     let hash = run(&datadir, "mine 1").ok();
     wait_until("the renamed log has a successor", || {
@@ -142,6 +145,7 @@ fn logs_is_about_the_running_node_or_says_that_it_is_not() {
         logs.stdout.contains(&hash) && logs.stderr.is_empty()
     });
     run(&datadir, "down").ok();
+    assert!(followed.any(|line| line.contains(&hash)));
     let _node = datadir.up(&[]);
     let logs = run(&datadir, "logs");
     assert!(logs.stderr.contains("has written nothing"), "{logs:?}");
@@ -178,10 +182,7 @@ fn start_that_is_killed_says_where_its_reason_is() {
 #[test]
 fn restart_is_not_taken_for_reset() {
     let tip = run(&regtest(), "restart").stderr;
-    assert!(
-        tip.contains("quarry down") && !tip.contains("reset"),
-        "{tip}"
-    );
+    assert!(tip.contains("'down'") && !tip.contains("reset"), "{tip}");
 }
 
 #[test]

@@ -70,10 +70,10 @@ pub(super) fn improve(mut error: Error, command: &Command) -> Error {
         return error;
     };
     let elsewhere = match word.as_str() {
-        "cut" | HEAL => Some(format!("quarry network {word}")),
-        "start" => Some("quarry up".to_owned()),
-        "restart" => Some("quarry down && quarry up".to_owned()),
-        word if is_method(word) => Some(format!("quarry rpc {word}")),
+        "cut" | HEAL => Some(format!("network {word}")),
+        "start" => Some("up".to_owned()),
+        "restart" => Some("down', and then 'up".to_owned()),
+        word if is_method(word) => Some(format!("rpc {word}")),
         _ => None,
     };
     if let Some(line) = elsewhere {

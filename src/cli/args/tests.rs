@@ -88,10 +88,12 @@ fn mistyped_command_gets_a_suggestion() {
         "{missing}"
     );
     for (word, line) in [
-        ("getblockcount", "'quarry rpc getblockcount'"),
-        ("cut", "'quarry network cut'"),
+        ("getblockcount", "'rpc getblockcount'"),
+        // A whole command would lack the user's --datadir, and stop another node.
+        ("restart", "'down', and then 'up'"),
+        ("cut", "'network cut'"),
         // Must not be parsed as a prefix of `health`.
-        ("heal", "'quarry network heal'"),
+        ("heal", "'network heal'"),
     ] {
         let error_text = error_text(&[word]);
         assert!(error_text.contains(line), "{error_text}");

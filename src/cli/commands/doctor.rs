@@ -38,7 +38,7 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
         &mut |what| spinner.set_message(what.to_owned()),
     );
     spinner.finish_and_clear();
-    let other = || network_hint(&datadir, None).filter(|_| choice.is_none() && !report.is_used);
+    let other = || network_hint(&datadir, None).filter(|_| !report.is_used);
     if let Some(hint) = lab_hint(&datadir).or_else(other) {
         report.facts.push(("Elsewhere", hint));
         // The user has hardly meant to start a second node.

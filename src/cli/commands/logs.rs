@@ -25,7 +25,7 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
     let paths = [network.log_file(), context.datadir.lab_log_file()];
     let Some(path) = paths.iter().find(|path| path.exists()) else {
         return Err(CliError::Failure(format!(
-            "there is no log at {}; only a node that is started with --detach writes one, and any other logs to its terminal",
+            "there is no log at {}; only a node that is started with --detach writes one, and a rotated log returns with its next line",
             paths[0].display()
         )));
     };
@@ -45,16 +45,17 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
             Output::new(false).line(text)?;
         }
         if std::mem::take(&mut is_earlier) {
-            context.out.warn("the running node has written nothing to this log; without --detach, it logs to its terminal");
+            context.out.warn("the running node has written nothing to this log; it runs without --detach, or its --log-level hides everything");
         }
         if is_last {
             return Ok(());
         }
         sleep(POLL_INTERVAL);
+        log.file = File::open(path).unwrap_or(log.file);
     }
 }
 
-/// A log whose older half the node may drop at any time.
+/// A log whose older half the node may drop at any time, and which may be rotated.
 struct Log {
     file: File,
     /// The last line that was read, and the offset of its end.

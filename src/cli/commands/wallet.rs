@@ -196,9 +196,9 @@ pub(super) fn run(context: &Context, command: &WalletCommand) -> CliResult {
                 (false, true) => {
                     let change = context.wallet_command("rpc --stdin walletpassphrasechange");
                     Some(context.passphrase.prompt_new(&format!(
-                        "run this command in a terminal or, with a running node, use \
-                         `{change}`, which reads the old and the new passphrase on separate \
-                         lines"
+                        "run this command in a terminal or, with a node that has loaded the \
+                         wallet (loadwallet), use `{change}`, which reads the old and the new \
+                         passphrase on separate lines"
                     ))?)
                 }
                 (false, false) => Some(context.passphrase.new_passphrase()?),

@@ -39,8 +39,8 @@ pub enum TemplateError {
     #[error(
         "the next block's timestamp would be {ahead} s ahead of the node's clock (limit {allowed} s); \
          wait and retry: each second allows six more blocks. If a wrong clock has dated the chain, \
-         `quarry status` on a running node names the block to invalidate. On regtest, you can \
-         instead call setmocktime with the `time` that getblockchaininfo reports"
+         the status command of a running node names the block to invalidate. On regtest, you \
+         can instead call setmocktime with the `time` that getblockchaininfo reports"
     )]
     Early {
         /// Seconds by which the block's timestamp would be ahead of the local clock.

@@ -48,7 +48,7 @@ pub enum WalletError {
         mode: u32,
     },
     /// The wallet file is corrupt, truncated or was edited.
-    #[error("the wallet file {} is corrupt ({what}); restore it from a backup, or from the recovery phrase into a new file", .path.display())]
+    #[error("the wallet file {} is corrupt ({what}); move it away, and restore it from a backup or with restore-wallet", .path.display())]
     Corrupt {
         /// The file.
         path: PathBuf,

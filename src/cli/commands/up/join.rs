@@ -75,19 +75,16 @@ pub(super) fn with_remembered(
         effects.push(Condition::new("remembered_setting", cause, remedy));
     };
     let peers = settings.peer.get_or_insert_default();
-    for peer in joined.peer.unwrap_or_default() {
-        if settings.no_mdns.is_none() && (joined.no_mdns == Some(true) || is_container(&peer)) {
-            let cause = format!("mDNS is off, because this node has joined the container {peer}");
-            describe(
-                cause,
-                "to find the nodes of the LAN",
-                "the lines `peer` and `no-mdns`",
-            );
-        } else if !peers.contains(&peer) {
+    let inviters = joined.peer.unwrap_or_default();
+    let hides_lan = joined.no_mdns == Some(true) || inviters.iter().any(|it| is_container(it));
+    if hides_lan && settings.no_mdns.is_none() {
+        let cause = "mDNS is off, because this node has joined a container".to_owned();
+        describe(cause, "to find LAN nodes", "the lines `peer` and `no-mdns`");
+    }
+    for peer in inviters {
+        if !peers.contains(&peer) {
             let cause = format!("this node dials {peer}, through which it has joined");
             describe(cause, "if that node is gone for good", "the line `peer`");
-        }
-        if !peers.contains(&peer) {
             peers.push(peer);
         }
     }

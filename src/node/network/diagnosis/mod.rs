@@ -166,11 +166,11 @@ fn log_changes(ctx: &mut Context, old: &[Condition], new: &[Condition]) {
     for started in new.iter().filter(|it| !it.is_in(old)) {
         match &*started.name {
             _ if !ctx.may_log() => {}
-            // Nodes often start before their peers.
+            // Nodes often start before their peers. The message is last, since it may end in a command.
             condition if started.is_ordinary || condition == "alone" => {
-                log::info!(condition, "{started}")
+                log::info!(condition, message = %started)
             }
-            condition => log::warn!(condition, "{started}"),
+            condition => log::warn!(condition, message = %started),
         }
     }
     for condition in old.iter().map(|it| &it.name).unique() {
@@ -246,25 +246,23 @@ fn describe(obstacle: Obstacle) -> Condition {
 /// A node that has never had a peer, and has met no failure, is a whole network. It is not `alone`.
 fn explain_isolation(ctx: &Context, dialer: &Dialer, has_had_peers: bool, found: &mut Diagnosis) {
     let (swarm, installation) = (ctx.swarm.behaviour(), &ctx.config.installation);
-    let run = |call| {
-        format!(
-            "to accept peers, run: quarry{} rpc {call}",
-            installation.flags
-        )
-    };
-    let check = "check that the peer is running, and that no firewall blocks its port".to_owned();
+    let flags = &installation.flags;
+    let run = |call| format!("to accept peers, run: quarry{flags} rpc {call}");
+    let check = "if the cause is unclear, check that the peer runs and that no firewall blocks it";
     let fault = if swarm.gate.is_closed() {
         let cause = "networking is disabled by setnetworkactive";
         Some((cause.into(), run("setnetworkactive true")))
     } else if swarm.gate.allows_nobody() {
         let cause = "the list of allowed peers is empty";
-        Some((cause.into(), run("setallowedpeers null")))
+        let remedy = "in a lab, heal the partition; otherwise, ".to_owned();
+        Some((cause.into(), remedy + &run("setallowedpeers null")))
     } else {
-        ctx.last_failure.clone().map(|cause| (cause, check.clone()))
+        ctx.last_failure.clone().map(|cause| (cause, check.into()))
     };
     let is_ordinary = fault.is_none();
     let lan = ctx.lan_failure.as_ref().filter(|it| swarm.is_on_lan(&it.0));
-    let fault = fault.or(lan.map(|it| (format!("mDNS has found a node at {}", it.1), check)));
+    let fault =
+        fault.or(lan.map(|it| (format!("mDNS has found a node at {}", it.1), check.into())));
     let (usual, has_waited) = (why_none_yet(ctx, dialer), ctx.startup.is_none());
     let cause = fault.as_ref().map(|it| it.0.clone());
     let cause = cause.or(found.conditions.first().map(Condition::to_string));
@@ -298,7 +296,7 @@ fn why_none_yet(ctx: &Context, dialer: &Dialer) -> &'static str {
     } else if dialer.has_only_itself() {
         "the only configured peer is this node itself"
     } else if dialer.has_targets() {
-        "no known peer has responded yet"
+        "no known peer is responding"
     } else if !ctx.swarm.behaviour().mdns.is_enabled() {
         "mDNS is off, and no --peer or --bootnode is given"
     } else if ctx.now() < LISTEN_DELAY || ctx.swarm.listeners().any(is_on_lan) {

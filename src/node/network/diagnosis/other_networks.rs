@@ -65,7 +65,7 @@ impl OtherNetworks {
             let by_tcp = Multiaddr::from(ip).with(libp2p::multiaddr::Protocol::Tcp(0));
             address = with_listen_port(&by_tcp, message.listen_addrs.iter()).unwrap_or(address);
         }
-        if peer.manual {
+        if peer.manual && !dialer.lacks_given(|id| ctx.peers.contains(id)) {
             ctx.last_failure = None;
         }
         dialer.suspend(now, &id, INCOMPATIBLE_PEER_TIMEOUT);
@@ -132,7 +132,7 @@ impl OtherNetworks {
         self.0
             .iter()
             .filter(|node| !is_awaited(node) && (is_alone || node.is_trusted || node.is_on_lan))
-            .sorted_by_key(|node| (!node.serves_info, node.spec.is_none()))
+            .sorted_by_key(|node| (!node.serves_info, node.spec.is_none(), node.id))
             .unique_by(|node| &node.net)
             .take(MAX_WARNINGS)
             .map(|node| node.describe(up.unwrap_or("quarry up")))

@@ -168,7 +168,7 @@ fn rejected_node_is_meeting_its_peer_until_the_list_expires() {
     assert!(lease(TIMEOUT));
     let new = Node::with_peers(&[&old]);
     until("the node is rejected", || {
-        new.warns("closes the connection") && new.warns("mining waits for that peer's chain")
+        new.warns("closes the connection") && new.warns("mining waits for its chain")
     });
     let is_waiting = || new.network.sync_progress(new.chain.reader()).connecting;
     assert!(is_waiting());

@@ -189,7 +189,7 @@ fn check_disks(found: &mut DoctorReport, dirs: &[PathBuf]) -> bool {
             .facts
             .push(("Free space", format!("{} MiB", free >> 20)));
         if let Some(low) = low {
-            found.problem(format!("{}: {}", low.name, low.cause), &low.remedy, None);
+            found.problem(&low.name, &low.to_string(), None);
         }
     }
     let mut errors = dirs.iter().filter_map(|dir| sync_dir(dir).err());
@@ -310,12 +310,9 @@ fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
                 .facts
                 .extend(info.sync.map(|it| ("Sync", it.to_string())));
             // The disks have been measured here, where too little space is a problem.
-            for it in info
-                .conditions
-                .iter()
-                .filter(|it| it.name != "low_disk_space")
-            {
-                found.note(format!("{}: {}", it.name, it.cause), &it.remedy, None);
+            let conditions = info.conditions.iter();
+            for it in conditions.filter(|it| it.name != "low_disk_space") {
+                found.note(&it.name, &it.to_string(), None);
             }
         }
         Err(ClientError::NotRunning(_)) => {}

@@ -206,9 +206,10 @@ fn sample(schema: &Value, pointer: &str, keys: &mut Vec<String>) -> Value {
 }
 
 /// The keys that the node always sends, but that an earlier release lacks.
-const NEWER_KEYS: [&str; 22] = [
+const NEWER_KEYS: [&str; 23] = [
     "getbalances/mine/nonmempool",
     "getblock/coinbase_tx",
+    "getblockchaininfo/conditions",
     "getblockchaininfo/sync",
     "getblockchaininfo/sync/connecting",
     "getblockchaininfo/sync/undelivered",

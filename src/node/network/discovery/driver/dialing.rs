@@ -380,7 +380,7 @@ impl DialManager {
                 // Warn only once per address, since DNS names that resolve to it are redialed.
                 if discovery.own_addresses.record_self_dial(&address) && !is_listener {
                     ctx.last_failure = Some(format!(
-                        "the node at {address} uses the same node.key as this one"
+                        "the node at {address} uses the same node.key as this one, so delete that file in the copy and restart it"
                     ));
                     let key = ctx.config.identity_file.display();
                     log::warn!(
