@@ -351,7 +351,7 @@ fn files_of_the_node_have_no_import_cycle_except_with_their_own_children() {
     assert!(cycles(graph).contains_key("node/network/context"));
 }
 
-/// The folders of `network`, lowest first.
+/// The directories of `network`, lowest first.
 const NETWORK: [&str; 9] = [
     "sync",
     "discovery",
@@ -364,19 +364,22 @@ const NETWORK: [&str; 9] = [
     "service",
 ];
 
-/// The logic of all folders lies below their drivers, and each of the two follows [`NETWORK`].
+/// The logic of all directories lies below their drivers, and each of the two follows [`NETWORK`].
 #[test]
-fn network_folders_import_only_lower_ones() {
+fn network_directories_import_only_lower_ones() {
     let rank = |file: &str| {
-        let folder = file.strip_prefix("node/network/")?.split('/').next()?;
-        let is_driver = file.contains("/driver") || ["diagnosis", "service"].contains(&folder);
-        let position = NETWORK.iter().position(|it| *it == folder);
-        let is_file = root().join(format!("src/{file}.rs")).is_file() && file.ends_with(folder);
-        assert!(position.is_some() || is_file, "{folder} is not in the list");
+        let directory = file.strip_prefix("node/network/")?.split('/').next()?;
+        let is_driver = file.contains("/driver") || ["diagnosis", "service"].contains(&directory);
+        let position = NETWORK.iter().position(|it| *it == directory);
+        let is_file = root().join(format!("src/{file}.rs")).is_file() && file.ends_with(directory);
+        assert!(
+            position.is_some() || is_file,
+            "{directory} is not in the list"
+        );
         Some((is_driver, position?))
     };
     for (file, imports) in imports(true) {
-        // A folder's `mod.rs` may re-export from its driver.
+        // A directory's `mod.rs` may re-export from its driver.
         let others = imports
             .iter()
             .filter(|it| !Path::new(it).starts_with(&file));

@@ -214,13 +214,19 @@ pub(crate) fn find_node(context: &Context, advice: &str) -> CliResult<Client> {
             _ => format!("{error}\n"),
         };
         let dir = context.datadir.path().display();
-        let absent = format!("{reason}no node is running for network '{name}' in {dir}");
-        let there = "it runs in another container, so run this command there";
-        CliError::Failure(match network.occupant() {
-            Some(Occupant::Node(pid)) => format!("the node (process {pid}) does not respond; unless it is stopping, {there}"),
-            Some(_) => format!("no node responds in {dir}, but a process has the database open; unless that is a command or a starting node, {there}"),
-            None => absent + &occupant::hint(context).map_or(advice.to_owned(), |hint| format!("; {hint}")),
-        })
+        let (holder, other) = match network.occupant() {
+            Some(Occupant::Node(pid)) => (format!("the node (process {pid})"), "stopping"),
+            Some(_) => (format!("the process in {dir}"), "a command, or starting"),
+            None => {
+                let hint = occupant::hint(context).map_or(advice.into(), |it| format!("; {it}"));
+                let text = format!("no node is running for network '{name}' in {dir}{hint}");
+                return CliError::Failure(reason + &text);
+            }
+        };
+        CliError::Failure(format!(
+            "{holder} does not respond; unless it is {other}, it runs in another container, so \
+             run this command there"
+        ))
     })
 }
 

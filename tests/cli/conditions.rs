@@ -44,7 +44,8 @@ fn words(text: &str) -> String {
 impl Watched {
     fn start(datadir: DataDir, flags: &str) -> Self {
         let terminal = datadir.on_terminal(&format!(
-            "stty cols 400; exec \"$quarry\" up --no-mine {PORTS} {flags} 2> \"$QUARRY_DATADIR/log\""
+            "stty cols 400; exec \"$quarry\" up --no-mine {PORTS} {flags} \
+             2> \"$QUARRY_DATADIR/log\""
         ));
         run(&datadir, "rpc --wait=60 uptime");
         Self {
@@ -245,14 +246,14 @@ fn slow_blocks() {
 
 #[test]
 fn remembered_setting_and_other_network() {
-    let (datadir, other, stranger) = (regtest(110), regtest(0), DataDir::new());
+    let (datadir, other, foreign) = (regtest(110), regtest(0), DataDir::new());
     let joined = "no-mdns = true\n";
     fs::write(datadir.file("regtest/joined.toml"), joined).unwrap();
     let node = Watched::start(datadir, "").with_send();
     let remedy = node.shows("remembered_setting", "mDNS is off");
     assert!(remedy.contains("joined.toml"), "{remedy}");
 
-    let on_dev = stranger.up(&["--no-mine"]);
+    let on_dev = foreign.up(&["--no-mine"]);
     let at = address(&on_dev).to_owned();
     node.run(&format!("rpc addnode {at} onetry"));
     node.shows("other_network", "'dev'");
@@ -267,8 +268,8 @@ fn remembered_setting_and_other_network() {
 
 #[test]
 fn returning_nodes_of_another_network_start_no_condition_again() {
-    let strangers = [DataDir::new(), DataDir::new()];
-    let nodes = strangers.each_ref().map(|it| it.up(&["--no-mine"]));
+    let others = [DataDir::new(), DataDir::new()];
+    let nodes = others.each_ref().map(|it| it.up(&["--no-mine"]));
     let [first, second] = nodes.each_ref().map(address);
     let log = "info,quarry::network::service::connections=debug";
     let flags = format!("--peer 127.0.0.1:1 --peer {first} --peer {second} --log-level {log}");

@@ -231,7 +231,8 @@ fn file_system_that_cannot_sync_a_directory_is_named() {
     let datadir = DataDir::new();
     let shared = |words: &str| {
         datadir.shell(&format!(
-            "strace -fo /dev/null -e inject=fsync:error=EINVAL -P \"$QUARRY_DATADIR\" \"$quarry\" {words}"
+            "strace -fo /dev/null -e inject=fsync:error=EINVAL -P \"$QUARRY_DATADIR\" \
+             \"$quarry\" {words}"
         ))
     };
     if shared("--version").status != 0 {

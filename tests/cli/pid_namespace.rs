@@ -62,7 +62,10 @@ fn a_database_that_another_container_has_open_is_not_reindexed() {
 fn node_in_another_container_is_not_taken_for_a_dead_one() {
     let (datadir, ..) = DataDir::with_network();
     let other = |words: &str| {
-        datadir.shell(&format!("unshare --net --pid --fork --mount-proc sh -c 'ip link set lo up && \"$quarry\" {words}'"))
+        let line = format!("ip link set lo up && \"$quarry\" {words}");
+        datadir.shell(&format!(
+            "unshare --net --pid --fork --mount-proc sh -c '{line}'"
+        ))
     };
     if other("--version").status != 0 {
         return skipped("another container", "unshare needs root");

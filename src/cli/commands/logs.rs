@@ -14,6 +14,7 @@ use crate::cli::occupant::note_hint;
 use crate::cli::term::output::Output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const UNUSED: &str = "the running node has written nothing to this log; it runs without --detach, or its --log-level hides everything";
 
 /// Prints the last `tail` lines, or all. With `follow`, it continues until the node has stopped.
 pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> CliResult {
@@ -45,7 +46,7 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
             Output::new(false).line(text)?;
         }
         if std::mem::take(&mut is_earlier) {
-            context.out.warn("the running node has written nothing to this log; it runs without --detach, or its --log-level hides everything");
+            context.out.warn(UNUSED);
         }
         if is_last {
             return Ok(());
@@ -80,12 +81,8 @@ impl Log {
         let mut bytes = Vec::new();
         self.file.seek(SeekFrom::Start(self.offset))?;
         self.file.read_to_end(&mut bytes)?;
-        bytes.truncate(
-            bytes
-                .iter()
-                .rposition(|it| *it == b'\n')
-                .map_or(0, |at| at + 1),
-        );
+        let last_break = bytes.iter().rposition(|it| *it == b'\n');
+        bytes.truncate(last_break.map_or(0, |at| at + 1));
         self.offset += bytes.len() as u64;
         let text = String::from_utf8_lossy(&bytes);
         let parts = text.split_once(&self.last).filter(|_| is_restarted);

@@ -4,11 +4,11 @@
 //! is cancelled or on a fatal error, and the caller joins it. Calls to the chain and the mempool
 //! run in a bounded number of background tasks, whose results return as events.
 //!
-//! Each job has one folder. Its `driver` connects the job's logic to the swarm and to the rest of the
-//! node. Logic imports only the logic of the folders above it in this table. A driver imports any
+//! Each job has one directory. Its `driver` connects the job's logic to the swarm and to the rest of the
+//! node. Logic imports only the logic of the directories above it in this table. A driver imports any
 //! logic, and the drivers above it.
 //!
-//! | folder | job |
+//! | directory | job |
 //! |---|---|
 //! | [`sync`] | download of headers and blocks; how far the node is behind |
 //! | `discovery` | addresses: the address book, mDNS, Kademlia, invitations; dialing |
@@ -20,7 +20,7 @@
 //! | `diagnosis` | the node's conditions and status; all of it is a driver |
 //! | `service` | the event loop, which calls the drivers, and its start |
 //!
-//! The files beside the folders are shared. Drivers get a `context`, and their tasks return a
+//! The files beside the directories are shared. Drivers get a `context`, and their tasks return a
 //! `task_result`. `limits` has the timeouts and quotas. The rest of the node has a `handle`, and
 //! `compat` has the adapters for library users.
 //!

@@ -42,7 +42,7 @@ pub(super) async fn home(
             @for it in site.config.network.iter().flat_map(|it| it.conditions(reader)) {
                 // The others can quote an address or a path.
                 @let is_shown = is_local || ["behind", "slow_blocks"].contains(&&*it.name);
-                p.notice { (it.name) ": " @if is_shown { (it) } @else { "`quarry status` has the details" } }
+                p.notice { (it.name) ": " @if is_shown { (it) } @else { "see `quarry status`" } }
             }
             (tiles(site, &tip))
             (card("block-tree", "Block tree", block_tree(site)))

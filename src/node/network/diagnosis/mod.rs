@@ -83,10 +83,11 @@ impl Diagnoser {
                 "a chain with more work from {at} is replacing {count} blocks of this node, with \
                  their rewards"
             );
-            let remedy = match chain.height {
-                0 => "if that node is a stranger's, restart your nodes with a new --network-key-file, and if these blocks are gone by then, call invalidateblock on the new block 1",
-                _ => "no action is needed; to prevent this, keep one node running at all times, as with --no-mine",
-            };
+            let leave = "if that node is not one of yours, restart your nodes with a new \
+                         --network-key-file, and if these blocks are gone by then, call \
+                         invalidateblock on the new block 1";
+            let stay = "no action is needed; to prevent this, keep a node running with --no-mine";
+            let remedy = if chain.height == 0 { leave } else { stay };
             Condition::new("deep_reorg", cause, remedy)
         });
     }
@@ -166,7 +167,7 @@ fn log_changes(ctx: &mut Context, old: &[Condition], new: &[Condition]) {
     for started in new.iter().filter(|it| !it.is_in(old)) {
         match &*started.name {
             _ if !ctx.may_log() => {}
-            // Nodes often start before their peers. The message is last, since it may end in a command.
+            // Nodes often start before their peers. A message that ends in a command must be last.
             condition if started.is_ordinary || condition == "alone" => {
                 log::info!(condition, message = %started)
             }
@@ -188,29 +189,24 @@ fn explain_peers(ctx: &Context, sync: &SyncDriver, found: &mut Diagnosis) {
     let each = peers.map(|(id, peer)| (obstacle(ctx, sync, peer, work), ctx.is_trusted(id)));
     let each = each.collect_vec();
     let is_stuck = each.iter().all(|(obstacle, _)| obstacle.is_some());
-    let counted = each
-        .iter()
-        .filter(|(_, is_trusted)| *is_trusted || is_stuck);
+    let counted = each.iter().filter(|(_, trusted)| *trusted || is_stuck);
     let obstacles = counted.filter_map(|it| it.0).sorted().dedup();
     let conditions = obstacles.map(describe).collect_vec();
-    found.stuck = conditions
-        .first()
-        .filter(|_| is_stuck)
-        .map(Condition::to_string);
+    let first = conditions.first().filter(|_| is_stuck);
+    found.stuck = first.map(Condition::to_string);
     found.conditions.extend(conditions);
     let is_shared = |(id, peer): (&PeerId, &Peer)| peer.has_twin && ctx.is_trusted(id);
-    found.conditions.extend(ctx.peers.iter().any(is_shared).then(|| Condition::new(
-        "duplicate_peer_id",
-        "two nodes connect to this one with the same peer ID and miss blocks: one data directory is a copy of the other",
-        "stop one of them, delete its node.key and restart it",
-    )));
+    if ctx.peers.iter().any(is_shared) {
+        let cause = "two nodes connect to this one with the same peer ID and miss blocks: one data \
+                     directory is a copy of the other";
+        let remedy = "stop one of them, delete its node.key and restart it";
+        let shared = Condition::new("duplicate_peer_id", cause, remedy);
+        found.conditions.push(shared);
+    }
 }
 
 fn obstacle(ctx: &Context, sync: &SyncDriver, peer: &Peer, our_work: Work) -> Option<Obstacle> {
-    let status = peer
-        .status
-        .as_ref()
-        .filter(|status| status.total_work > our_work)?;
+    let status = peer.status.as_ref().filter(|it| it.total_work > our_work)?;
     match ctx.chain.reader().header_info(&status.best_hash) {
         Some(info) if info.is_invalid => Some(Obstacle::InvalidBlock),
         Some(_) | None => sync.machine.obstacle(peer.key),
@@ -267,7 +263,8 @@ fn explain_isolation(ctx: &Context, dialer: &Dialer, has_had_peers: bool, found:
     let cause = fault.as_ref().map(|it| it.0.clone());
     let cause = cause.or(found.conditions.first().map(Condition::to_string));
     found.alone = cause.or(Some(usual.into()));
-    let remedy = "start another node of this network; a chain with more work will replace the blocks that this node mines alone";
+    let remedy = "start another node of this network; a chain with more work will replace the \
+                  blocks that this node mines alone";
     let lacks_peers = has_waited && (has_had_peers || ctx.is_restricted());
     if let Some((cause, remedy)) = fault.or(lacks_peers.then(|| (usual.into(), remedy.into()))) {
         let mut alone = Condition::new("alone", format!("no peers are connected: {cause}"), remedy);
@@ -275,9 +272,8 @@ fn explain_isolation(ctx: &Context, dialer: &Dialer, has_had_peers: bool, found:
         found.conditions.insert(0, alone);
     }
     let remembered = installation.remembered.iter().filter(|_| has_waited);
-    found
-        .conditions
-        .extend(remembered.map(|it| it.clone().ordinary()));
+    let remembered = remembered.map(|it| it.clone().ordinary());
+    found.conditions.extend(remembered);
 }
 
 fn rejection(ctx: &Context) -> Option<Condition> {

@@ -65,9 +65,6 @@ impl OtherNetworks {
             let by_tcp = Multiaddr::from(ip).with(libp2p::multiaddr::Protocol::Tcp(0));
             address = with_listen_port(&by_tcp, message.listen_addrs.iter()).unwrap_or(address);
         }
-        if peer.manual && !dialer.lacks_given(|id| ctx.peers.contains(id)) {
-            ctx.last_failure = None;
-        }
         dialer.suspend(now, &id, INCOMPATIBLE_PEER_TIMEOUT);
         let serves_info = message.protocols.contains(&info::PROTOCOL);
         if serves_info {

@@ -1,6 +1,6 @@
 //! Request-response: everything that a peer asks for, as opposed to what it is sent by gossip.
 //!
-//! `codec` frames each `message`, and times it out at its `deadline`. A `meter` tells whether the
+//! `codec` frames each `message`, and times it out at its `deadline`. A `meter` shows whether the
 //! response to one of our requests is still arriving. The `driver` serves a peer's request within
 //! that peer's quota and the `uploads` of all untrusted peers. The request waits in `inbound` until
 //! the memory `budget` has room for its response. `service` answers requests for the status and for

@@ -1,4 +1,4 @@
-//! The network task: an event loop that dispatches to the drivers of the other folders.
+//! The network task: an event loop that dispatches to the drivers of the other directories.
 //!
 //! [`Service::run`] waits for swarm events, background task results, commands, chain and mempool
 //! events, and timer ticks, and handles each without blocking. Each driver owns its state and gets
@@ -194,7 +194,7 @@ impl Service {
             } => {
                 let manual =
                     self.dialing
-                        .on_connected(&mut self.discovery, ctx.now(), peer, id, &endpoint);
+                        .on_connected(ctx, &mut self.discovery, peer, id, &endpoint);
                 self.connections
                     .on_connected(ctx, peer, id, &endpoint, manual);
                 allowed::update_gossip(ctx, &peer);

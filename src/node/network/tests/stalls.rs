@@ -255,7 +255,7 @@ fn download_of_a_long_fork_names_the_peer_and_the_blocks_at_stake() {
         b.warns("from 127.0.0.1:") && b.warns("is replacing 299 blocks")
     });
     assert!(
-        b.warns("stranger's"),
+        b.warns("not one of yours"),
         "the chains share only the genesis block"
     );
     assert!(b.network.sync_progress(b.chain.reader()).pauses_mining());

@@ -43,6 +43,8 @@ struct Dial {
 pub(crate) struct DialManager {
     pub(crate) dialer: Dialer,
     dials: HashMap<ConnectionId, Dial>,
+    /// The target that [`Context::last_failure`] calls unreachable.
+    unreachable: Option<TargetId>,
     /// Random per process, so that an attacker cannot predict which surplus peer we disconnect.
     salt: RandomState,
 }
@@ -52,6 +54,7 @@ impl DialManager {
         Self {
             dialer,
             dials: HashMap::new(),
+            unreachable: None,
             salt: RandomState::new(),
         }
     }
@@ -231,6 +234,7 @@ impl DialManager {
         let now = ctx.now();
         if let Some(name) = self.dialer.failure_to_report(target) {
             ctx.last_failure = Some(format!("peer {name} cannot be reached ({reason})"));
+            self.unreachable = Some(target);
         }
         if let Some(name) = self.dialer.failure_to_log(now, target) {
             log::warn!("peer {name} cannot be reached ({reason}); will retry");
@@ -240,15 +244,17 @@ impl DialManager {
     /// Records an established connection. Returns whether the peer is a manual peer.
     pub(crate) fn on_connected(
         &mut self,
+        ctx: &mut Context,
         discovery: &mut Discovery,
-        now: Duration,
         id: PeerId,
         connection: ConnectionId,
         endpoint: &ConnectedPoint,
     ) -> bool {
-        let mut manual = self.dialer.leads_to(Source::Manual, &id);
+        let (now, mut manual) = (ctx.now(), self.dialer.leads_to(Source::Manual, &id));
         let address = strip_peer_id(endpoint.get_remote_address());
         if let Some(dial) = self.dials.remove(&connection) {
+            let has_failed = self.unreachable.take_if(|it| *it == dial.target).is_some();
+            ctx.last_failure.take_if(|_| has_failed);
             self.dialer.reached(dial.target, &address, id);
             self.dialer.connected(now, dial.target, id);
             manual |= self.dialer.is_from(dial.target, Source::Manual);
