@@ -4,9 +4,9 @@
 //! is cancelled or on a fatal error, and the caller joins it. Calls to the chain and the mempool
 //! run in a bounded number of background tasks, whose results return as events.
 //!
-//! Each job has one directory. Its `driver` connects the job's logic to the swarm and to the rest of the
-//! node. Logic imports only the logic of the directories above it in this table. A driver imports any
-//! logic, and the drivers above it.
+//! Each job has one directory. Its `driver` connects the job's logic to the swarm and to the rest
+//! of the node. Logic imports only the logic of the directories above it in this table. A driver
+//! imports any logic, and the drivers above it.
 //!
 //! | directory | job |
 //! |---|---|

@@ -1,9 +1,10 @@
 //! Discovery: how this node learns the addresses of peers, and its own.
 //!
 //! Addresses come from the flags, from mDNS on the LAN, from peers and from `kademlia`. `multiaddr`
-//! parses them, and the `address_book` keeps them. The `driver` collects them, dials them, and saves
-//! them in `peers.json`. `own_addresses` has this node's addresses: configured, `observed` by peers,
-//! or mapped by `upnp`. An `invitation` names a network and a node that serves its chain spec.
+//! parses them, and the `address_book` keeps them. The `driver` collects them, dials them, and
+//! saves them in `peers.json`. `own_addresses` has this node's addresses: configured, `observed` by
+//! peers, or mapped by `upnp`. An `invitation` names a network and a node that serves its chain
+//! spec.
 
 mod address_book;
 pub(super) mod driver;

@@ -2,8 +2,9 @@
 //!
 //! `finder`, `dialer` and `stale_tip` decide whom to dial. `connection_gate` admits a connection
 //! within the limits of `slots` and `connection_counts`, and `eviction` makes room. The peer enters
-//! the `table`, and sends its tip in `driver::status_exchange`, which passes it to sync. `score` adds
-//! up its misbehavior and decides on a ban, which `driver::bans` carries out and `bans` remembers.
+//! the `table`, and sends its tip in `driver::status_exchange`, which passes it to sync. `score`
+//! adds up its misbehavior and decides on a ban, which `driver::bans` carries out and `bans`
+//! remembers.
 
 mod activity;
 mod bans;

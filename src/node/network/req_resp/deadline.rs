@@ -7,7 +7,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::network::limits::MinRate;
 
-/// Two transfers can share the slowest shaped link. A lower rate would let a peer hold memory longer.
+/// Two transfers can share the slowest shaped link. A lower rate would let a peer hold memory
+/// longer.
 const SLOWEST_TRANSFER: MinRate = MinRate { kbit_per_second: 4 };
 /// How far transferred bytes can extend a deadline.
 const MAX_CREDIT: Duration = Duration::from_secs(30);

@@ -1,5 +1,5 @@
-//! Block download: assigns missing blocks to peers, reassigns those of stalled requests, and handles
-//! responses and validation results.
+//! Block download: assigns missing blocks to peers, reassigns those of stalled requests, and
+//! handles responses and validation results.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -106,8 +106,8 @@ pub(super) struct BlockSync {
     peers: BTreeMap<PeerKey, BlockPeer>,
     requests: BTreeMap<RequestId, Request>,
     downlink: Downlink,
-    /// When the download last progressed: a block was accepted, or it started for a target with more
-    /// work than any before.
+    /// When the download last progressed: a block was accepted, or it started for a target with
+    /// more work than any before.
     progress_at: Option<Duration>,
     /// The most work of any sync target for which the download has started.
     pub(super) begun: Work,

@@ -344,8 +344,8 @@ impl HeaderSync {
         });
     }
 
-    /// Records that a peer's headers up to `chain` were stored. `known` is the most work that a sync
-    /// target has had.
+    /// Records that a peer's headers up to `chain` were stored. `known` is the most work that a
+    /// sync target has had.
     pub(super) fn on_stored(&mut self, peer: &mut Peer, chain: PeerStatus, known: Work) {
         let is_proven = peer
             .claim

@@ -3,17 +3,18 @@
 //! 1. A peer's status makes a `claim` to a chain. If that has more work than the sync target,
 //!    `headers` requests its headers. `presync` verifies their work before they are stored.
 //! 2. The *sync target* (`goal`) is the most-work chain that we have or that a connected peer can
-//!    supply. `driver::chain_snapshot` chooses it. A chain with `unavailable_blocks` is excluded, so
-//!    the best header can have more work.
+//!    supply. `driver::chain_snapshot` chooses it. A chain with `unavailable_blocks` is excluded,
+//!    so the best header can have more work.
 //! 3. `blocks` requests the target's missing blocks from all suitable peers, as fast as our
 //!    `downlink` allows. They wait in the window of `downloads`, and go to the chain in order.
 //! 4. A request that is overdue (`timeouts`) is given to another peer as well.
 //!
-//! [`Sync`], in `machine`, dispatches events to `headers` and `blocks`, and returns their actions. It
-//! has no I/O and no clock, so the same code runs in the simulation: the caller supplies a monotonic
-//! time, peers are [`PeerKey`]s, and the chain is visible only through [`ChainSnapshot`]s and
-//! validation results. In the node, that caller is the `driver`. `progress` tells the rest of the
-//! node whether it is behind. `compat` has the public [`Event`] and [`Action`] of [`Sync::handle`].
+//! [`Sync`], in `machine`, dispatches events to `headers` and `blocks`, and returns their actions.
+//! It has no I/O and no clock, so the same code runs in the simulation: the caller supplies a
+//! monotonic time, peers are [`PeerKey`]s, and the chain is visible only through [`ChainSnapshot`]s
+//! and validation results. In the node, that caller is the `driver`. `progress` tells the rest of
+//! the node whether it is behind. `compat` has the public [`Event`] and [`Action`] of
+//! [`Sync::handle`].
 //!
 //! # Caller obligations
 //! - End every request action with exactly one response or failure event.

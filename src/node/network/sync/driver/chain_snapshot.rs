@@ -53,8 +53,8 @@ impl SnapshotSource {
         changed
     }
 
-    /// Returns the valid chain up to `end`, which a peer has just proven, and adds it to the tips, so
-    /// that the next snapshot includes it before sync has processed the result.
+    /// Returns the valid chain up to `end`, which a peer has just proven, and adds it to the tips,
+    /// so that the next snapshot includes it before sync has processed the result.
     pub(crate) fn add_chain(&self, reader: &ChainReader, end: &BlockHash) -> Option<PeerStatus> {
         let chain = chain_up_to(reader, end)?;
         let mut known = lock(&self.tips);

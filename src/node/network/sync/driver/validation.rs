@@ -1,4 +1,5 @@
-//! Background tasks that submit downloaded headers and blocks to the chain, and classify its errors.
+//! Background tasks that submit downloaded headers and blocks to the chain, and classify its
+//! errors.
 
 use std::sync::Arc;
 
@@ -17,8 +18,8 @@ use crate::network::sync::{
 };
 use crate::network::task_result::TaskResult;
 
-/// Ends a task with the `result` of a new chain snapshot. That is taken on a blocking thread, unless
-/// it needs only a few lookups because the node has all blocks but one.
+/// Ends a task with the `result` of a new chain snapshot. That is taken on a blocking thread,
+/// unless it needs only a few lookups because the node has all blocks but one.
 pub(crate) async fn with_snapshot(
     chain: ChainHandle,
     snapshots: Arc<SnapshotSource>,
