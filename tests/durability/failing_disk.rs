@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Output;
 use std::time::{Duration, Instant};
 
 use quarry::consensus::ChainSpec;
@@ -11,100 +10,18 @@ use quarry::node::write_record;
 use quarry::os::files::unfinished;
 use quarry::primitives::Encode;
 use quarry::wallet::GAP_LIMIT;
-use tempfile::TempDir;
-use test_support::harness::{output_of, sized, text_of};
+use test_support::harness::{sized, text_of};
 
 use crate::fixtures::{old_chain, wallet_template};
-use crate::support::{DataDir, EXTERNAL_ADDRESS, has_program, mine, setting, skipped, tip};
+use crate::strace::{CHANGING, Injection, unavailable, wal_files};
+use crate::support::{DataDir, EXTERNAL_ADDRESS, mine, setting, skipped, tip};
 
 /// The operating system's message for `EIO`, as both RocksDB and Rust print it.
 const IO_ERROR: &str = "Input/output error";
-/// System calls that modify the disk.
-const CHANGING: [&str; 8] = [
-    "write",
-    "fdatasync",
-    "fsync",
-    "rename",
-    "unlink",
-    "ftruncate",
-    "fallocate",
-    "sync_file_range",
-];
 /// Height of the branch that the import reorgs to. It exceeds every other fixture chain here.
 const LONGER: u64 = crashed_height() + 30;
 /// Timeout for the process to exit after a failed write.
 const END: Duration = Duration::from_secs(12);
-
-/// Returns the reason why `strace` cannot be used, if any.
-fn unavailable() -> Option<String> {
-    if !has_program("strace") {
-        return Some("strace is not installed".to_owned());
-    }
-    let tried = output_of(std::process::Command::new("strace").args(["-o", "/dev/null", "true"]));
-    match tried {
-        Ok(output) if output.status.success() => None,
-        _ => Some("strace is not permitted to trace processes".to_owned()),
-    }
-}
-
-/// An `strace` fault injection, and the trace that shows whether it fired.
-struct Injection {
-    words: Vec<String>,
-    record: TempDir,
-}
-
-impl Injection {
-    /// Injects `what` into `call` at the invocations that `nth` selects (strace's `when=` syntax,
-    /// counted per thread). A non-empty `paths` restricts it to those files.
-    fn new(call: &str, what: &str, nth: &str, paths: &[String]) -> Self {
-        let record = TempDir::new().expect("a temporary directory can be created");
-        let file = record.path().join("trace").display().to_string();
-        // `-D` runs the tracer as a grandchild, so that the direct child is Quarry itself.
-        let mut words = ["strace", "-D", "-f", "-y", "-qq", "-o", &file]
-            .map(str::to_owned)
-            .to_vec();
-        words.extend([
-            "-e".to_owned(),
-            format!("trace={},pread64,openat,mkdir", CHANGING.join(",")),
-            "-e".to_owned(),
-            format!("inject={call}:{what}:when={nth}"),
-        ]);
-        for path in paths {
-            words.extend(["-P".to_owned(), path.clone()]);
-        }
-        Self { words, record }
-    }
-
-    fn wrapper(&self) -> Vec<&str> {
-        self.words.iter().map(String::as_str).collect()
-    }
-
-    fn record(&self) -> String {
-        fs::read_to_string(self.record.path().join("trace")).unwrap_or_default()
-    }
-
-    fn happened(&self) -> bool {
-        let record = self.record();
-        record.contains("(INJECTED)") || record.contains("+++ killed by SIGKILL +++")
-    }
-
-    /// Runs a Quarry command under this injection.
-    fn run(&self, datadir: &DataDir, words: &[&str]) -> Output {
-        output_of(datadir.command(&self.wrapper()).args(words)).expect("strace starts")
-    }
-}
-
-/// Returns the paths that RocksDB's write-ahead log (WAL) files may have.
-fn wal_files(datadir: &DataDir) -> Vec<String> {
-    let database = datadir.database();
-    let name = |number| {
-        database
-            .join(format!("{number:06}.log"))
-            .display()
-            .to_string()
-    };
-    (1..200).map(name).collect()
-}
 
 /// Returns whether a trace line is a write or sync of a WAL file.
 fn touches_wal(line: &str) -> bool {

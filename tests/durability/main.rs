@@ -6,6 +6,7 @@
 //! variables select longer runs; the Makefile's targets set them.
 #![cfg(target_os = "linux")]
 
+mod announcement;
 mod clock;
 mod coverage;
 mod disk;
@@ -18,6 +19,7 @@ mod kills_wallet;
 mod power;
 mod process;
 mod soak;
+mod strace;
 mod support;
 mod upgrade;
 mod work;

@@ -1,12 +1,20 @@
 //! Compact block relay: large blocks are announced by the short IDs of their transactions.
 
+use std::sync::Arc;
+
 use libp2p::identity::Keypair;
-use quarry_core::primitives::{BlockHash, Transaction};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use quarry_core::primitives::{BlockHash, COIN, Encode, Script, Transaction};
 use quarry_node::mempool::TxSource;
-use quarry_node::wire::{BlockTransactionsRequest, Request, Response};
+use quarry_node::rpc::Client;
+use quarry_node::wire::{BlockGossip, BlockTransactionsRequest, CompactBlock, Request, Response};
+use serde_json::{Value, json};
+use test_support::block::{signed, to_us};
+use test_support::harness::{self, FREE_PORTS, Process, stdout_of};
 use test_support::node::{Node, OwnCoin, agree, all_hold, pay, until};
 
-use crate::mock_peer::{MockPeer, honest};
+use crate::mock_peer::{MockPeer, Rpc, honest};
 
 /// Enough transactions to make a block too large to gossip in full.
 const TRANSACTIONS: usize = 500;
@@ -93,4 +101,87 @@ async fn block_transactions_are_served_within_the_quota() {
     }
     assert!(rejected > 0, "200 requests were not rate limited");
     node.stop().await;
+}
+
+/// A real collision takes about 2^48 hashes, so the announcement lists the short ID of a mempool
+/// transaction in place of the block's. The two pay the wallet different amounts from one coin.
+#[tokio::test(flavor = "multi_thread")]
+async fn short_id_collision_ends_in_the_right_block_and_balance() {
+    let witness = Node::start(ChainSpec::regtest(), None, &[]).await;
+    let coin = OwnCoin::first_of(&witness.mine(0, 0).await.transactions[0]);
+    witness.mine_many(0, 100).await;
+
+    let datadir = tempfile::tempdir().expect("a temporary directory can be created");
+    let quarry = || {
+        let mut command = harness::quarry();
+        command
+            .args(["--chain", "regtest", "--datadir"])
+            .arg(datadir.path());
+        command
+    };
+    stdout_of(quarry().arg("create-wallet"));
+    let up = ["up", "--no-mine", "--no-mdns", "--peer", &witness.address()];
+    let mut process = Process::spawn_logged(quarry().args(up).args(FREE_PORTS));
+    let directory = datadir.path().join("regtest");
+    process.wait_until_up(&directory).expect("the node starts");
+    let client = Client::find(&directory).expect("the node runs");
+    let call = |method: &str, params: Value| client.call(method, params).expect(method);
+    until("the node syncs", || call("getblockcount", json!([])) == 101).await;
+
+    let address = call("getnewaddress", json!([]));
+    let address = Address::parse(
+        address.as_str().expect("text"),
+        witness.spec.address_version,
+    );
+    let script = Script::p2pkh(&address.expect("an address").pubkey_hash());
+    let [colliding, confirmed] = [10, 20].map(|coins| {
+        let mut outputs = vec![
+            to_us(coins * COIN),
+            to_us(coin.value - coins * COIN - 1_000),
+        ];
+        outputs[0].script_pubkey = script.clone();
+        signed(coin.outpoint, outputs)
+    });
+    call(
+        "sendrawtransaction",
+        json!([hex::encode(colliding.to_bytes())]),
+    );
+    let block = witness.next_block(1, vec![to_us(witness.subsidy())], vec![confirmed]);
+    let mut compact = CompactBlock {
+        header: block.header,
+        coinbase: block.transactions[0].clone(),
+        nonce: 1,
+        short_ids: Vec::new(),
+    };
+    compact.short_ids = vec![compact.key().short_id(&colliding.txid())];
+
+    let (serve_chain, raw) = (honest(witness.chain.reader()), block.to_bytes());
+    let serve = Arc::new(move |request: &Request| match request {
+        Request::Blocks(_) => Some(Response::RawBlocks(vec![raw.clone()])),
+        other => serve_chain(other),
+    });
+    let socket = serde_json::from_value(call("getnodeinfo", json!([]))["p2p"].clone());
+    let key = Keypair::generate_ed25519();
+    let mut miner = MockPeer::connect(socket.expect("an address"), &key, serve).await;
+    until("the miner connects", || {
+        call("getconnectioncount", json!([])) == 2
+    })
+    .await;
+    let topic = format!("/quarry/{}/blocks/1", witness.spec.chain_id().short());
+    let announcement = Rpc::block(&topic, &BlockGossip::Compact(compact));
+    assert!(miner.gossip(&announcement).await);
+
+    until("both nodes have the block", || {
+        witness.tip().1 == block.hash()
+            && call("getbestblockhash", json!([])) == block.hash().to_string()
+    })
+    .await;
+    let balances = &call("getbalances", json!([]))["mine"];
+    let balance = |kind: &str| balances[kind].as_f64();
+    assert_eq!(balance("trusted"), Some(20.0));
+    assert_eq!(balance("untrusted_pending"), Some(0.0));
+    for peer in call("getpeerinfo", json!([])).as_array().expect("a list") {
+        assert_eq!(peer["score"], 0.0, "{peer}");
+    }
+    witness.stop().await;
 }

@@ -8,13 +8,15 @@
 //!   invalid block interrupts the change, the part already written is published first. Subscribers
 //!   therefore see every block that was ever on the active chain and can undo state derived from
 //!   it.
+//! - A reorg or a manual change is fsynced before its events are published. Blocks that only extend
+//!   the tip are published first, so that miners and peers do not wait for the disk.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use quarry_core::consensus::RuleError;
-use quarry_core::primitives::{Block, BlockHash};
+use quarry_core::consensus::{CheckedBlock, RuleError};
+use quarry_core::primitives::BlockHash;
 
 use super::block_index::BlockIndex;
 use super::connect::{ChainUpdate, ConnectError, FinishedUpdate, NewBlock, stored_block};
@@ -28,6 +30,9 @@ use crate::storage::{Batch, Durability, StorageError};
 /// Maximum number of blocks between fsyncs while they are deferred. Bounds the loss on power
 /// failure.
 const SYNC_EVERY: u32 = 500;
+/// Upper estimate of a write batch's size, for a block of ordinary payments. A batch that has to
+/// grow is copied.
+const BATCH_BYTES_PER_BLOCK_BYTE: usize = 5;
 
 /// State of a tip change in progress, which may span several write batches.
 pub(super) struct TipChange<'p> {
@@ -50,7 +55,7 @@ pub(super) struct TipChange<'p> {
     /// Whether any block was disconnected.
     has_disconnected: bool,
     /// Blocks of the last batch, cached so that their events need no disk read.
-    cached_blocks: HashMap<BlockHash, Arc<Block>>,
+    cached_blocks: HashMap<BlockHash, CheckedBlock>,
     rejected: Vec<(BlockHash, RuleError)>,
 }
 
@@ -62,7 +67,7 @@ impl<'p> TipChange<'p> {
             new_block,
             seen: pending.and_then(|pending| pending.seen),
             is_manual: pending.is_some() && new_block.is_none(),
-            expects_more: pending.is_some_and(|pending| pending.defer_sync),
+            expects_more: pending.is_some_and(|pending| pending.expects_more),
             unpublished: None,
             has_disconnected: false,
             cached_blocks: HashMap::new(),
@@ -70,8 +75,8 @@ impl<'p> TipChange<'p> {
         }
     }
 
-    /// Whether to fsync: after a reorg or a manual change. Newly connected blocks can be downloaded
-    /// again after a power loss; these changes cannot.
+    /// Whether to fsync before the change is published: after a reorg or a manual change. Newly
+    /// connected blocks can be downloaded again after a power loss; these changes cannot.
     const fn requires_sync(&self) -> bool {
         self.has_disconnected || self.is_manual
     }
@@ -256,7 +261,11 @@ impl Engine {
         change: &TipChange<'_>,
     ) -> Result<Step<'s>, StepError> {
         let block_index = shared.block_index();
-        let mut update = ChainUpdate::new(shared, &block_index, &self.coins, shared.store.batch());
+        let bytes = change.pending.map_or(0, |pending| pending.raw.len());
+        let batch = shared
+            .store
+            .batch_with_capacity(bytes * BATCH_BYTES_PER_BLOCK_BYTE);
+        let mut update = ChainUpdate::new(shared, &block_index, &self.coins, batch);
         let base_height = route.disconnect_blocks(&mut update)?;
         if base_height < self.archived {
             update.batch().put_archived_count(base_height + 1);
@@ -291,7 +300,7 @@ impl Engine {
     ) -> Result<(), StorageError> {
         change.record_step(route, step.base_height);
         // An intermediate step may always defer its fsync.
-        let may_defer = step.tip != route.target || change.expects_more && !change.requires_sync();
+        let may_defer = step.tip != route.target || !change.requires_sync();
         let blocks = route.disconnect.len() + step.connected;
         let durability = self.durability(u32::try_from(blocks).unwrap_or(u32::MAX), may_defer);
         self.shared.store.commit(step.update.batch, durability)?;
@@ -362,9 +371,9 @@ impl Engine {
         }
         let (fork, disconnected_hashes, connected_hashes) =
             shared.block_index().path_from(&old_tip, lowest);
-        let block = |hash: &BlockHash| match change.cached_blocks.get(hash) {
-            Some(block) => Ok(Arc::clone(block)),
-            None => stored_block(&shared.store, hash).map(|block| Arc::clone(block.block())),
+        let mut block = |hash: &BlockHash| {
+            let cached = change.cached_blocks.remove(hash);
+            cached.map_or_else(|| stored_block(&shared.store, hash), Ok)
         };
         let count = |moved: &[BlockHash]| u32::try_from(moved.len()).expect("heights are 32-bit");
         let (disconnected, connected) = (count(&disconnected_hashes), count(&connected_hashes));
@@ -376,15 +385,12 @@ impl Engine {
             self.publish(ChainEvent::Disconnected {
                 hash: *hash,
                 height: lowest + 1 + below,
-                block: block(hash)?,
+                block: Arc::clone(block(hash)?.block()),
             });
         }
         for (hash, height) in connected_hashes.iter().zip(lowest + 1..) {
-            self.publish(ChainEvent::Connected {
-                hash: *hash,
-                height,
-                block: block(hash)?,
-            });
+            let block = (None, height, block(hash)?);
+            shared.events.publish_connected([block]);
         }
         let new_tip = self.stats.tip;
         if disconnected > 0 {
@@ -404,8 +410,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Decides whether a commit of `blocks` blocks is fsynced. With `may_defer` (more blocks
-    /// follow), only one commit per `SYNC_EVERY` blocks is.
+    /// Decides whether a commit of `blocks` blocks is fsynced. With `may_defer`, only one commit
+    /// per `SYNC_EVERY` blocks is, and the others wait for [`Engine::sync`].
     pub(super) fn durability(&mut self, blocks: u32, may_defer: bool) -> Durability {
         self.unsynced += blocks;
         if !self.sync_writes || (may_defer && self.unsynced < SYNC_EVERY) {

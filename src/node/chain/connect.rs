@@ -58,7 +58,7 @@ pub(super) struct ChainUpdate<'s, 't> {
     diff: UtxoDiff,
     unverified: VecDeque<Unverified>,
     unverified_bytes: usize,
-    cached_blocks: HashMap<BlockHash, Arc<Block>>,
+    cached_blocks: HashMap<BlockHash, CheckedBlock>,
     cached_bytes: usize,
 }
 
@@ -68,7 +68,7 @@ pub(super) struct FinishedUpdate<'s> {
     pub diff: UtxoDiff,
     pub stats: CoinStats,
     /// The disconnected and connected blocks, up to `CACHED_BLOCK_BYTES`.
-    pub cached_blocks: HashMap<BlockHash, Arc<Block>>,
+    pub cached_blocks: HashMap<BlockHash, CheckedBlock>,
 }
 
 /// A layered view of the UTXO set: uncommitted diffs, then the coin cache, then the database.
@@ -306,7 +306,11 @@ impl<'s, 't> ChainUpdate<'s, 't> {
         if let Some(record) = self.block_index.get(hash) {
             put_connected(&mut self.batch, &block, &effects.undo, &record);
         }
-        self.diff.merge(&effects.diff);
+        if self.diff == UtxoDiff::default() {
+            self.diff = effects.diff;
+        } else {
+            self.diff.merge(&effects.diff);
+        }
         self.cache_block(&block);
         if let Some(scripts) = effects.scripts {
             self.unverified_bytes += block.encoded_len();
@@ -349,8 +353,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
     fn cache_block(&mut self, block: &CheckedBlock) {
         self.cached_bytes = self.cached_bytes.saturating_add(block.encoded_len());
         if self.cached_bytes <= CACHED_BLOCK_BYTES {
-            self.cached_blocks
-                .insert(block.hash(), Arc::clone(block.block()));
+            self.cached_blocks.insert(block.hash(), block.clone());
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, RwLock};
 
 use quarry_core::consensus::{BlockValidationResult, ChainSpec, CheckedBlock};
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, CoinStats, Encode, Work};
+use tokio::sync::watch;
 
 use super::archive::{self, Archive};
 use super::block_index::BlockIndex;
@@ -56,8 +57,8 @@ pub(super) struct PendingWrite {
     pub raw: Vec<u8>,
     /// Blocks whose header records must be written.
     pub changed: Vec<BlockHash>,
-    /// Whether the fsync may be skipped; see [`PreparedBlock::defer_sync`].
-    pub defer_sync: bool,
+    /// Whether `block` is one of a series; see [`PreparedBlock::defer_sync`].
+    pub expects_more: bool,
     /// The announcement of `block`, published once it is on disk.
     pub seen: Option<BlockSeen>,
 }
@@ -69,7 +70,7 @@ impl PendingWrite {
             block: None,
             raw: Vec::new(),
             changed,
-            defer_sync: false,
+            expects_more: false,
             seen: None,
         }
     }
@@ -125,6 +126,7 @@ impl Engine {
             is_shutting_down: AtomicBool::new(false),
             manual_validity_changes: AtomicU64::new(0),
             side_commits: AtomicU64::new(0),
+            new_block: watch::Sender::default(),
             spec,
             store,
             events,
@@ -251,6 +253,7 @@ impl Engine {
     }
 
     /// Accepts a block whose parent header is known, and activates its chain if that is the best.
+    /// A block that extends the tip is durable only after [`Engine::sync`].
     pub fn accept_block(
         &mut self,
         block: PreparedBlock,
@@ -307,7 +310,7 @@ impl Engine {
                 block: checked,
                 hints: block.offered_hints().cloned(),
             }),
-            defer_sync: block.is_sync_deferred(),
+            expects_more: block.is_sync_deferred(),
             raw: block.take_raw(),
             changed,
         };

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use quarry_core::consensus::ParentContext;
+use quarry_core::consensus::{CheckedBlock, ParentContext};
 use quarry_core::primitives::{Block, BlockHash, BlockHeader};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::clock::Clock;
 use super::engine::{BlockAccepted, HeadersAccepted};
 use super::error::SubmitError;
-use super::prepared::PreparedBlock;
+use super::prepared::{Fsync, PreparedBlock};
 use super::reader::ChainReader;
 use super::signature_cache::SignatureCache;
 use super::state::SharedState;
@@ -135,14 +135,17 @@ impl ChainHandle {
         block: impl Into<Arc<Block>> + Send,
     ) -> Result<BlockAccepted, SubmitError> {
         let block = PreparedBlock::received(block.into());
-        self.submit_prepared(block).await
+        self.send_prepared(block, false).await?.wait().await
     }
 
-    /// Like [`Self::submit_block`], for a prepared block.
-    pub(crate) async fn submit_prepared(
+    /// Submits a block that a running miner has found, and offers it as the [new
+    /// block](Self::new_block). Returns before the fsync, so that the miner can go on.
+    pub(crate) async fn submit_found(
         &self,
-        block: PreparedBlock,
+        mut block: PreparedBlock,
     ) -> Result<BlockAccepted, SubmitError> {
+        block.fsync = Fsync::AfterResponse;
+        self.shared.offer_new_block(&mut block, self.now());
         self.send_prepared(block, false).await?.wait().await
     }
 
@@ -160,11 +163,13 @@ impl ChainHandle {
         self.submit_prepared_blocking(PreparedBlock::received(block.into()))
     }
 
-    /// Blocking variant of [`Self::submit_prepared`].
+    /// Like [`Self::submit_block_blocking`], for a prepared block. Offers it as the [new
+    /// block](Self::new_block).
     pub(crate) fn submit_prepared_blocking(
         &self,
-        block: PreparedBlock,
+        mut block: PreparedBlock,
     ) -> Result<BlockAccepted, SubmitError> {
+        self.shared.offer_new_block(&mut block, self.now());
         self.request_blocking(|reply| Command::Block(Box::new(block), false, reply))
     }
 
@@ -236,6 +241,12 @@ impl ChainHandle {
     /// A [`SubmitError`] on rejection, storage failure or shutdown.
     pub fn check_header(&self, header: &BlockHeader) -> Result<(), SubmitError> {
         self.reader.check_header(header, self.now())
+    }
+
+    /// Watches the latest block that was submitted locally on top of the tip, from before the chain
+    /// thread has it. Its inputs are not checked, so it may prove invalid.
+    pub(crate) fn new_block(&self) -> watch::Receiver<Option<Arc<CheckedBlock>>> {
+        self.shared.new_block.subscribe()
     }
 
     /// The context for validating a child of a known header, on any branch.

@@ -370,8 +370,12 @@ fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result
     shared.publish_view(&block_index);
     engine.stats = stats;
     shared.events.publish_connected(blocks.iter().map(|staged| {
-        let seen = staged.block.seen(staged.record.height);
-        (seen, Arc::clone(staged.checked.block()))
+        let height = staged.record.height;
+        (
+            Some(staged.block.seen(height)),
+            height,
+            staged.checked.clone(),
+        )
     }));
     engine.publish(ChainEvent::TipChanged {
         hash: stats.tip,

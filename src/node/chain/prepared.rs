@@ -4,10 +4,19 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use quarry_core::consensus::{ChainSpec, CheckedBlock, RuleError, check_hashed_block_context_free};
-use quarry_core::primitives::{Block, BlockHash, DecodeError, Encode};
+use quarry_core::primitives::{Block, BlockHash, DecodeError, Encode, Txid};
 
 use super::hints::{HintSource, OfferedHints};
 use crate::events::BlockSeen;
+
+/// When the chain fsyncs a block that extends the tip. The new tip is visible before that.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fsync {
+    BeforeResponse,
+    AfterResponse,
+    /// With a later block, or when the chain is idle.
+    Deferred,
+}
 
 /// A block with its hash and, once computed, its serialization and the result of its context-free
 /// checks.
@@ -19,9 +28,11 @@ pub struct PreparedBlock {
     block: Arc<Block>,
     hash: BlockHash,
     raw: Option<Vec<u8>>,
+    /// The txids, if they are known before the checks.
+    txids: Option<Vec<Txid>>,
     checked: Option<Result<CheckedBlock, RuleError>>,
     hints: Option<OfferedHints>,
-    defer_sync: bool,
+    pub(super) fsync: Fsync,
     is_mined: bool,
     first_seen: SystemTime,
 }
@@ -33,9 +44,10 @@ impl PreparedBlock {
             hash: block.hash(),
             block,
             raw: None,
+            txids: None,
             checked: None,
             hints: None,
-            defer_sync: false,
+            fsync: Fsync::BeforeResponse,
             is_mined: false,
             first_seen: SystemTime::now(),
         }
@@ -46,6 +58,20 @@ impl PreparedBlock {
         Self {
             is_mined: true,
             ..Self::received(Arc::new(block))
+        }
+    }
+
+    /// Attaches the txids, in block order, so that the checks need not hash the transactions.
+    ///
+    /// # Security
+    /// This node must have computed each txid from that very transaction. The merkle root proves
+    /// only that the header commits to the txids.
+    #[must_use]
+    pub(crate) fn with_txids(self, txids: Vec<Txid>) -> Self {
+        assert_eq!(txids.len(), self.block.transactions.len());
+        Self {
+            txids: Some(txids),
+            ..self
         }
     }
 
@@ -65,7 +91,7 @@ impl PreparedBlock {
     #[must_use]
     pub fn defer_sync(self) -> Self {
         Self {
-            defer_sync: true,
+            fsync: Fsync::Deferred,
             ..self
         }
     }
@@ -77,18 +103,12 @@ impl PreparedBlock {
     /// header has been validated.
     pub fn decode(spec: &ChainSpec, raw: Vec<u8>) -> Result<Self, DecodeError> {
         let (block, txids) = Block::from_bytes_hashed(&raw)?;
-        let (block, hash) = (Arc::new(block), block_hash(&raw));
-        let hashed = CheckedBlock::hashed(Arc::clone(&block), hash, txids, raw.len());
-        Ok(Self {
-            checked: Some(check_hashed_block_context_free(spec, hashed)),
-            block,
-            hash,
-            raw: Some(raw),
-            hints: None,
-            defer_sync: false,
-            is_mined: false,
-            first_seen: SystemTime::now(),
-        })
+        let mut prepared = Self::received(Arc::new(block));
+        let block = Arc::clone(&prepared.block);
+        let hashed = CheckedBlock::hashed(block, prepared.hash, txids, raw.len());
+        prepared.checked = Some(check_hashed_block_context_free(spec, hashed));
+        prepared.raw = Some(raw);
+        Ok(prepared)
     }
 
     /// Attaches the concatenated verification hints that `source` sent with the block. Empty means
@@ -123,26 +143,33 @@ impl PreparedBlock {
 
     /// Whether [`Self::defer_sync`] was called.
     pub(super) const fn is_sync_deferred(&self) -> bool {
-        self.defer_sync
+        matches!(self.fsync, Fsync::Deferred)
     }
 
     /// Runs the context-free checks, or returns their cached result.
-    pub(super) fn check(&mut self, spec: &ChainSpec) -> Result<CheckedBlock, RuleError> {
-        let (block, hash) = (&self.block, self.hash);
+    pub(crate) fn check(&mut self, spec: &ChainSpec) -> Result<CheckedBlock, RuleError> {
         let checked = self.checked.get_or_insert_with(|| {
-            let hashed = CheckedBlock::trusted(Arc::clone(block), hash);
+            let (block, hash) = (Arc::clone(&self.block), self.hash);
+            let hashed = match self.txids.take() {
+                Some(txids) => CheckedBlock::hashed(block, hash, txids, self.block.encoded_len()),
+                None => CheckedBlock::trusted(block, hash),
+            };
             check_hashed_block_context_free(spec, hashed)
         });
         checked.clone()
+    }
+
+    /// Runs the context-free checks, and returns whether the transactions are the ones to which the
+    /// header commits. The block may still violate another rule.
+    pub(crate) fn matches_header(&mut self, spec: &ChainSpec) -> bool {
+        !matches!(
+            self.check(spec),
+            Err(RuleError::MerkleRootMismatch { .. } | RuleError::MerkleTreeMutated)
+        )
     }
 
     /// Takes the cached consensus serialization, or computes it.
     pub(super) fn take_raw(&mut self) -> Vec<u8> {
         self.raw.take().unwrap_or_else(|| self.block.to_bytes())
     }
-}
-
-fn block_hash(raw: &[u8]) -> BlockHash {
-    let header = &raw[..quarry_core::primitives::HEADER_LEN];
-    BlockHash::from_bytes(quarry_core::primitives::sha256d(header))
 }

@@ -10,6 +10,7 @@ use quarry_core::consensus::{
 };
 use quarry_core::primitives::{BlockHash, BlockHeader, Work};
 use quarry_core::util::sync::lock;
+use tokio::sync::watch;
 
 use super::block_index::BlockIndex;
 use super::error::SubmitError;
@@ -36,6 +37,8 @@ pub(super) struct SharedState {
     pub manual_validity_changes: AtomicU64,
     /// Counts the commits that have stored a block without connecting it.
     pub side_commits: AtomicU64,
+    /// See [`ChainHandle::new_block`](super::ChainHandle::new_block).
+    pub new_block: watch::Sender<Option<Arc<CheckedBlock>>>,
 }
 
 impl SharedState {
@@ -98,6 +101,27 @@ impl SharedState {
             .get(&parent)
             .map_or(Work::ZERO, |record| record.chainwork);
         header_record(spec, header, &context, parent_work)
+    }
+
+    /// Offers a block for announcement if it extends the tip, and passes all checks that do not need
+    /// the UTXO set (Bitcoin Core's `NewPoWValidBlock`). As in Core, a parent has one such child.
+    pub fn offer_new_block(&self, block: &mut PreparedBlock, now: u64) {
+        let header = block.block().header;
+        // The first check hashes the block, and so must not hold the lock of the block index.
+        let is_candidate = !block.is_sync_deferred()
+            && header.prev_block == self.view().tip.hash
+            && self.check_header(&header, now).is_ok()
+            && block.check(&self.spec).is_ok();
+        if is_candidate && let Ok(checked) = self.check_body(&self.block_index(), block) {
+            self.new_block.send_if_modified(|latest| {
+                let parent = latest.as_ref().map(|it| it.block().header.prev_block);
+                let is_first = parent != Some(header.prev_block);
+                if is_first {
+                    *latest = Some(Arc::new(checked));
+                }
+                is_first
+            });
+        }
     }
 
     /// Runs the block checks that do not need the UTXO set. The header must be validated already.

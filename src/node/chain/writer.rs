@@ -15,10 +15,11 @@ use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_priority};
 use tokio::sync::{mpsc, watch};
 
 use super::clock::{Clock, system_clock};
-use super::engine::Engine;
+use super::engine::{BlockAccepted, Engine};
 use super::error::{ChainError, SubmitError};
 use super::handle::{ChainHandle, Command, Reply};
 use super::ibd::IbdPipeline;
+use super::prepared::{Fsync, PreparedBlock};
 use crate::events::EventLog;
 use crate::storage::{StorageError, Store};
 
@@ -179,7 +180,7 @@ fn process_commands(
             continue;
         };
         match command {
-            Command::Block(block, _, reply) => respond(reply, engine.accept_block(*block, now)),
+            Command::Block(block, _, reply) => accept_block(engine, *block, reply, now),
             Command::Headers(list, reply) => respond(reply, engine.accept_headers(&list, now)),
             Command::Invalidate(hash, reply) => respond(reply, engine.invalidate(&hash)),
             Command::Reconsider(hash, reply) => respond(reply, engine.reconsider(&hash)),
@@ -191,6 +192,23 @@ fn process_commands(
             Command::HasUnsynced(reply) => respond(reply, Ok(engine.has_unsynced())),
             Command::Stop => return Ok(()),
         }?;
+    }
+}
+
+/// Accepts a block, and responds before or after the fsync, as the block says.
+fn accept_block(
+    engine: &mut Engine,
+    block: PreparedBlock,
+    reply: Reply<BlockAccepted>,
+    now: u64,
+) -> Result<(), SubmitError> {
+    let fsync = block.fsync;
+    let accepted = engine.accept_block(block, now);
+    let mut sync = || engine.sync().map_err(SubmitError::from);
+    match fsync {
+        Fsync::BeforeResponse => respond(reply, accepted.and_then(|it| sync().map(|()| it))),
+        Fsync::AfterResponse => respond(reply, accepted).and_then(|()| sync()),
+        Fsync::Deferred => respond(reply, accepted),
     }
 }
 

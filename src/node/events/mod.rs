@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
+use quarry_core::consensus::CheckedBlock;
 use quarry_core::primitives::{Amount, Block, BlockHash, Transaction, Txid};
 use tokio::sync::watch;
 
@@ -234,7 +235,7 @@ impl EventLog {
     /// Appends an event and wakes the subscribers.
     pub fn publish(&self, event: Event) {
         let is_new_tip = matches!(event, Event::Chain(ChainEvent::TipChanged { .. }));
-        self.append([event.into()]);
+        self.append(|ring| ring.push(event.into()));
         if is_new_tip {
             self.tip_changes.send_replace(());
         }
@@ -248,26 +249,36 @@ impl EventLog {
 
     /// Announces a stored block and wakes the subscribers.
     pub(crate) fn publish_block_seen(&self, seen: BlockSeen) {
-        self.append([Entry::BlockSeen(Arc::new(seen))]);
+        self.append(|ring| ring.push(Entry::BlockSeen(Arc::new(seen))));
     }
 
-    /// Announces that each block was stored and connected, and wakes the subscribers once.
-    pub(crate) fn publish_connected(&self, blocks: impl Iterator<Item = (BlockSeen, Arc<Block>)>) {
-        self.append(blocks.flat_map(|(seen, block)| {
-            let BlockSeen { hash, height, .. } = seen;
-            let connected = Event::Chain(ChainEvent::Connected {
-                hash,
-                height,
-                block,
-            });
-            [Entry::BlockSeen(Arc::new(seen)), connected.into()]
-        }));
+    /// Announces that each block was connected at its height, and wakes the subscribers once. A
+    /// block that was stored in the same step comes with its [`BlockSeen`].
+    pub(crate) fn publish_connected(
+        &self,
+        blocks: impl IntoIterator<Item = (Option<BlockSeen>, u32, CheckedBlock)>,
+    ) {
+        self.append(|ring| {
+            for (seen, height, block) in blocks {
+                if let Some(seen) = seen {
+                    ring.push(Entry::BlockSeen(Arc::new(seen)));
+                }
+                ring.push_connected(height, block);
+            }
+        });
     }
 
-    fn append(&self, entries: impl IntoIterator<Item = Entry>) {
+    /// Returns the `block` of the [`ChainEvent::Connected`] with this sequence number, with its
+    /// txids. They are computed again only if the log has just released the block.
+    pub(crate) fn connected_block(&self, number: u64, block: &Arc<Block>) -> Arc<CheckedBlock> {
+        let retained = self.ring().connected_block(number);
+        retained.unwrap_or_else(|| Arc::new(CheckedBlock::trusted(Arc::clone(block), block.hash())))
+    }
+
+    fn append(&self, push: impl FnOnce(&mut Ring)) {
         let next = {
             let mut ring = self.ring();
-            entries.into_iter().for_each(|entry| ring.push(entry));
+            push(&mut ring);
             ring.next
         };
         self.next.send_replace(next);
@@ -278,8 +289,7 @@ impl EventLog {
     /// `own` is the publisher's own reader. If it is up to date, it skips the new events, so that a
     /// large batch does not make the publisher lag behind its own events.
     pub fn publish_all(&self, events: impl IntoIterator<Item = Event>, own: &mut EventReader) {
-        let next = {
-            let mut ring = self.ring();
+        self.append(|ring| {
             let has_read_all = own.position() == ring.next;
             for event in events {
                 ring.push(event.into());
@@ -287,9 +297,7 @@ impl EventLog {
             if has_read_all {
                 own.next.store(ring.next, Ordering::Relaxed);
             }
-            ring.next
-        };
-        self.next.send_replace(next);
+        });
     }
 
     /// Subscribes to all future events.
@@ -346,15 +354,20 @@ impl EventReader {
     /// Like [`Self::next`], for entries of every kind.
     pub(crate) async fn next_entry(&mut self) -> Result<(u64, Entry), Lagged> {
         loop {
-            // Mark before checking, so that an event published in between still wakes the wait
-            // below.
-            self.wake.mark_unchanged();
             if let Some(found) = self.try_next_entry() {
                 return found;
             }
-            if self.wake.changed().await.is_err() {
-                std::future::pending::<()>().await;
-            }
+            self.readable().await;
+        }
+    }
+
+    /// Waits until there is an entry to read.
+    pub(crate) async fn readable(&mut self) {
+        // Mark before checking, so that an event published in between still wakes the wait below.
+        self.wake.mark_unchanged();
+        while self.position() == self.log.next_number() {
+            // `self.log` keeps the channel open.
+            let _ = self.wake.changed().await;
         }
     }
 

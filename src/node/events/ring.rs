@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
+use quarry_core::consensus::CheckedBlock;
 use quarry_core::primitives::Encode;
 use quarry_core::util::caches;
 
@@ -24,6 +25,8 @@ pub(super) const RELEASE_BYTES: usize = 1 << 20;
 
 struct Retained {
     entry: Entry,
+    /// The block of a [`ChainEvent::Connected`] with its txids, which that public type cannot hold.
+    block: Option<Arc<CheckedBlock>>,
     bytes: usize,
     /// Cost towards the count limit: 1 for a mempool removal or an [`Entry::BlockSeen`], and
     /// `REMOVALS_PER_EVENT` otherwise.
@@ -69,7 +72,25 @@ impl Ring {
         Some(Ok((number, retained.entry.clone())))
     }
 
+    pub(super) fn connected_block(&self, number: u64) -> Option<Arc<CheckedBlock>> {
+        let index = usize::try_from(number.checked_sub(self.first())?).ok()?;
+        self.retained.get(index)?.block.clone()
+    }
+
+    pub(super) fn push_connected(&mut self, height: u32, block: CheckedBlock) {
+        let connected = Event::Chain(ChainEvent::Connected {
+            hash: block.hash(),
+            height,
+            block: Arc::clone(block.block()),
+        });
+        self.retain(connected.into(), Some(Arc::new(block)));
+    }
+
     pub(super) fn push(&mut self, entry: Entry) {
+        self.retain(entry, None);
+    }
+
+    fn retain(&mut self, entry: Entry, block: Option<Arc<CheckedBlock>>) {
         let (bytes, cost) = match &entry {
             Entry::Event(event, _) => match &**event {
                 Event::Mempool(MempoolEvent::Removed { .. }) => (0, 1),
@@ -81,7 +102,12 @@ impl Ring {
         if bytes > 0 && self.bytes > RELEASE_BYTES {
             self.release_blocks();
         }
-        self.retained.push_back(Retained { entry, bytes, cost });
+        self.retained.push_back(Retained {
+            entry,
+            block,
+            bytes,
+            cost,
+        });
         self.cost += cost;
         self.next += 1;
         // The newest event stays even if it alone is over the limit.
@@ -123,6 +149,7 @@ impl Ring {
             {
                 let summary = BlockSummary::new(*hash, *height, block);
                 retained.entry = Entry::Released(Arc::new(summary), *time);
+                retained.block = None;
                 self.bytes -= std::mem::take(&mut retained.bytes);
             }
         }

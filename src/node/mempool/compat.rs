@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use super::{
     Accepted, AddressDelta, Candidate, ChainView, Cursor, ImportOptions, MempoolHandle, Page, Pool,
-    RejectError, TxSource, TxSubmission,
+    RejectError, TxSource, TxSubmission, short_ids,
 };
-use quarry_core::consensus::{ChainSpec, RuleError};
-use quarry_core::primitives::{OutPoint, Transaction, Txid};
+use quarry_core::consensus::{ChainSpec, CheckedBlock, RuleError};
+use quarry_core::primitives::{Block, BlockHash, OutPoint, ShortId, ShortIdKey, Transaction, Txid};
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `PackageResult`")]
@@ -116,6 +116,21 @@ impl MempoolHandle {
 }
 
 impl Pool {
+    /// Removes the transactions that a newly connected block confirms or conflicts with.
+    pub fn block_connected(&mut self, hash: BlockHash, height: u32, block: &Block) {
+        self.remove_for_block(
+            height,
+            &CheckedBlock::trusted(Arc::new(block.clone()), hash),
+        );
+    }
+
+    /// Returns the transaction for each short ID under `key`, or `None` if no transaction or
+    /// several match it. Takes one pass over the mempool, regardless of the number of IDs.
+    pub fn by_short_ids(&self, key: &ShortIdKey, ids: &[ShortId]) -> Vec<Option<Arc<Transaction>>> {
+        let matches = short_ids::lookup(self.graph(), key, ids).into_iter();
+        matches.map(|found| found.map(|(_, tx)| tx)).collect()
+    }
+
     #[doc(hidden)]
     #[deprecated(note = "renamed to `page`")]
     pub fn portion(&self, after: Option<Cursor>, max_bytes: u64) -> Page {

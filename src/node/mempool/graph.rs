@@ -280,12 +280,27 @@ impl TxGraph {
             .collect()
     }
 
-    pub(super) fn clear(&mut self) {
-        self.entries.clear();
-        self.spends.clear();
+    /// Empties the ordered indexes, which are most of the cost of a removal. Nothing may read them
+    /// until [`Self::rebuild_ordered_indexes`].
+    pub(super) fn clear_ordered_indexes(&mut self) {
         self.addresses.clear();
         self.by_ancestor_score.clear();
         self.by_descendant_score.clear();
+    }
+
+    pub(super) fn rebuild_ordered_indexes(&mut self) {
+        self.clear_ordered_indexes();
+        for entry in self.entries.values() {
+            self.addresses.insert(entry);
+            self.by_ancestor_score.insert(entry.mining_rank());
+            self.by_descendant_score.insert(entry.eviction_rank());
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.entries.clear();
+        self.spends.clear();
+        self.clear_ordered_indexes();
         self.total = Package::default();
         self.usage = 0;
     }

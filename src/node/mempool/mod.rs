@@ -68,6 +68,7 @@ pub(crate) use service::handle::ImportOptions;
 pub use service::handle::{Accepted, MempoolHandle, PackageResult, TxSource};
 pub(crate) use service::spawn_read_only;
 pub use service::{MempoolTask, corrupt_files, spawn, spawn_with_file};
+pub(crate) use short_ids::HashedTx;
 
 pub use crate::events::{MempoolEvent, RemovalReason};
 

@@ -4,34 +4,35 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry as Slot;
 use std::sync::Arc;
 
-use quarry_core::primitives::{ShortId, ShortIdKey, Transaction};
+use quarry_core::primitives::{ShortId, ShortIdKey, Transaction, Txid};
 
 use super::graph::TxGraph;
 
-/// Implements [`Pool::by_short_ids`](super::Pool::by_short_ids).
-pub(super) fn by_short_ids(
-    graph: &TxGraph,
-    key: &ShortIdKey,
-    ids: &[ShortId],
-) -> Vec<Option<Arc<Transaction>>> {
+/// A transaction with the txid that this node has computed from it.
+pub(crate) type HashedTx = (Txid, Arc<Transaction>);
+
+/// Returns the transaction for each short ID under `key`, or `None` if no transaction or several
+/// match it. Takes one pass over the mempool, regardless of the number of IDs.
+pub(super) fn lookup(graph: &TxGraph, key: &ShortIdKey, ids: &[ShortId]) -> Vec<Option<HashedTx>> {
     let candidates = graph.entries().iter();
-    unambiguous(
-        ids,
-        candidates.map(|(txid, entry)| (key.short_id(txid), &entry.tx)),
-    )
+    let candidates = candidates.map(|(txid, entry)| (key.short_id(txid), (txid, &entry.tx)));
+    let matches = unambiguous(ids, candidates).into_iter();
+    matches
+        .map(|found| found.map(|(txid, tx)| (*txid, Arc::clone(tx))))
+        .collect()
 }
 
-fn unambiguous<'a>(
+fn unambiguous<T: Copy>(
     ids: &[ShortId],
-    candidates: impl Iterator<Item = (ShortId, &'a Arc<Transaction>)>,
-) -> Vec<Option<Arc<Transaction>>> {
+    candidates: impl Iterator<Item = (ShortId, T)>,
+) -> Vec<Option<T>> {
     /// The transactions that match a requested short ID.
-    enum Matches<'a> {
+    enum Matches<T> {
         Zero,
-        One(&'a Arc<Transaction>),
+        One(T),
         Several,
     }
-    let mut wanted: HashMap<ShortId, Matches<'_>> =
+    let mut wanted: HashMap<ShortId, Matches<T>> =
         ids.iter().map(|id| (*id, Matches::Zero)).collect();
     for (id, tx) in candidates {
         if let Slot::Occupied(mut slot) = wanted.entry(id) {
@@ -44,7 +45,7 @@ fn unambiguous<'a>(
     }
     ids.iter()
         .map(|id| match wanted.get(id) {
-            Some(Matches::One(tx)) => Some(Arc::clone(tx)),
+            Some(Matches::One(tx)) => Some(*tx),
             Some(Matches::Zero | Matches::Several) | None => None,
         })
         .collect()
@@ -85,6 +86,6 @@ mod tests {
         let [x, y] = [1, 2].map(|n| ShortId::from_bytes([n; 6]));
         let candidates = [(x, &a), (y, &b), (x, &c)];
         let found = unambiguous(&[y, x], candidates.into_iter());
-        assert_eq!(found, [Some(Arc::clone(&b)), None]);
+        assert_eq!(found, [Some(&b), None]);
     }
 }

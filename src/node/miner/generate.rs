@@ -163,13 +163,12 @@ fn add_blocks(
         let now = solver.timestamp(reader);
         let template = build_template_blocking(reader, mempool, options.payout, now)?;
         let block = match solver.solve(reader, template)? {
-            Outcome::Found(block) => block,
+            Outcome::Found(block) => *block,
             Outcome::TipChanged => continue,
             Outcome::TriesExhausted => break,
             Outcome::Cancelled => return Err(GenerateError::Cancelled),
         };
         let hash = block.hash();
-        let block = PreparedBlock::mined(block);
         let block = if is_last { block } else { block.defer_sync() };
         match chain.submit_prepared_blocking(block)? {
             BlockAccepted::NewTip { .. } => found.push(hash),
@@ -220,7 +219,7 @@ pub fn generate_block_blocking(
             }
         }
         match solver.solve(reader, template)? {
-            Outcome::Found(block) => return Ok(block),
+            Outcome::Found(block) => return Ok(Block::clone(block.block())),
             // No nonce limit is set here, so `TriesExhausted` cannot occur.
             Outcome::TipChanged | Outcome::TriesExhausted | Outcome::Cancelled => {}
         }
@@ -241,7 +240,7 @@ pub(super) fn zero_fee_entry(tx: Arc<Transaction>) -> TemplateTx {
 }
 
 enum Outcome {
-    Found(Block),
+    Found(Box<PreparedBlock>),
     TipChanged,
     /// The nonce limit was reached.
     TriesExhausted,
@@ -314,7 +313,8 @@ impl<'a> Solver<'a> {
                 let tried = range.tried(found.as_ref());
                 self.tries = self.tries.saturating_sub(tried.into());
                 if let Some(header) = found {
-                    return Ok(Outcome::Found(template.block(extra_nonce, header)));
+                    let block = template.solved(extra_nonce, header);
+                    return Ok(Outcome::Found(Box::new(block)));
                 }
                 self.chunk.adapt(begin.elapsed());
                 if reader.tip().hash != template.parent() {

@@ -17,7 +17,7 @@ use quarry_core::primitives::{
 };
 
 use super::coinbase::Coinbase;
-use crate::chain::ChainReader;
+use crate::chain::{ChainReader, PreparedBlock};
 use crate::mempool::{MempoolHandle, TemplateTransactions, TemplateTx};
 
 /// Maximum size in bytes of the CompactSize that encodes a block's transaction count.
@@ -160,8 +160,20 @@ impl Template {
         self.block_with(header, self.coinbase.transaction(extra_nonce.to_le_bytes()))
     }
 
+    /// Like [`Self::block`], for a solved header, and ready for the chain.
+    pub(super) fn solved(&self, extra_nonce: u64, header: BlockHeader) -> PreparedBlock {
+        self.solved_with(header, self.coinbase.transaction(extra_nonce.to_le_bytes()))
+    }
+
+    /// Like [`Self::solved`], with any coinbase. Only that transaction is hashed.
+    pub(super) fn solved_with(&self, header: BlockHeader, coinbase: Transaction) -> PreparedBlock {
+        let others = self.transactions.iter().map(|tx| tx.txid);
+        let txids = std::iter::once(coinbase.txid()).chain(others).collect();
+        PreparedBlock::mined(self.block_with(header, coinbase)).with_txids(txids)
+    }
+
     /// Assembles the full block from a header and the coinbase that the header commits to.
-    pub(super) fn block_with(&self, header: BlockHeader, coinbase: Transaction) -> Block {
+    fn block_with(&self, header: BlockHeader, coinbase: Transaction) -> Block {
         let others = self.transactions.iter().map(|tx| (*tx.tx).clone());
         Block {
             header,

@@ -7,17 +7,19 @@ use std::sync::Arc;
 use libp2p::PeerId;
 use libp2p::gossipsub::{MessageAcceptance, MessageId};
 use libp2p::request_response::ResponseChannel;
-use quarry_core::primitives::{Block, BlockHash, Transaction};
+use quarry_core::primitives::{BlockHash, BlockHeader, Transaction};
 
 use super::peers::{Misbehavior, TargetId};
 use super::relay::compact::ReconstructionId;
-use super::relay::gossip::{Announcement, Form};
+use super::relay::gossip::Form;
 use super::req_resp::{Reply, Ticket, Upload};
 use super::sync::{
     BlockValidationResult, BlocksResponse, ChainSnapshot, PeerStatus, RequestFailure, RequestId,
     SyncEvent,
 };
-use crate::wire::{BlockGossip, MempoolCursor, Protocol};
+use crate::chain::PreparedBlock;
+use crate::mempool::HashedTx;
+use crate::wire::{CompactBlock, MempoolCursor, Protocol};
 
 /// The result of a background task.
 #[derive(Debug)]
@@ -66,15 +68,13 @@ pub(crate) enum TaskResult {
     /// The short IDs of a compact block were looked up in the mempool.
     CompactMatched {
         fill: ReconstructionId,
-        matches: Vec<Option<Arc<Transaction>>>,
+        matches: Vec<Option<HashedTx>>,
     },
     /// A compact block was assembled; `block` is `None` if it does not match its header.
     CompactAssembled {
         fill: ReconstructionId,
-        block: Option<Arc<Block>>,
+        block: Option<Box<PreparedBlock>>,
     },
-    /// The announcement of a large block was encoded.
-    Announcement(Announcement),
     /// A gossiped transaction batch was validated.
     BatchValidated {
         source: PeerId,
@@ -131,8 +131,13 @@ impl From<Relay> for MessageAcceptance {
 /// The result of the relay checks on a block announcement.
 #[derive(Debug)]
 pub(crate) enum AnnouncementResult {
-    /// A block that we lack: relay and process it.
-    NewBlock(BlockGossip),
+    /// A block that we lack: relay and process it. `bytes` is the size of the message.
+    NewBlock {
+        hash: BlockHash,
+        form: Form,
+        bytes: usize,
+        content: Announced,
+    },
     /// A block that we already have: relay it.
     Known(BlockHash, Form),
     /// The parent is unknown: hold the message and request headers from the sender.
@@ -147,11 +152,20 @@ pub(crate) enum AnnouncementResult {
     OurFault,
 }
 
+/// The content of an announcement that has passed the relay checks.
+#[derive(Debug)]
+pub(crate) enum Announced {
+    /// The merkle root is verified.
+    Whole(Box<PreparedBlock>),
+    Compact(Box<CompactBlock>),
+    Header(BlockHeader),
+}
+
 impl AnnouncementResult {
     /// The result to report to gossipsub.
     pub(crate) fn relay(&self) -> Relay {
         match self {
-            Self::NewBlock(_) | Self::Known(..) => Relay::Accept,
+            Self::NewBlock { .. } | Self::Known(..) => Relay::Accept,
             Self::UnknownParent { .. } | Self::Stale | Self::Future | Self::OurFault => {
                 Relay::Ignore
             }

@@ -2,7 +2,7 @@
 
 use prost::Message;
 use quarry_core::primitives::{
-    Block, BlockHeader, Encode, SHORT_ID_LEN, ShortId, ShortIdKey, Transaction,
+    Block, BlockHeader, Encode, SHORT_ID_LEN, ShortId, ShortIdKey, Transaction, Txid,
 };
 
 use super::{
@@ -51,11 +51,16 @@ impl BlockGossip {
         if block.encoded_len() <= MAX_GOSSIP_BLOCK {
             return Self::Whole(block.clone());
         }
-        Self::abbreviate(block, nonce)
+        let txids = block.transactions.iter().map(Transaction::txid);
+        Self::abbreviate(block, txids, nonce)
     }
 
-    /// Like [`Self::announce`], but never sends the block in full.
-    pub(crate) fn abbreviate(block: &Block, nonce: Option<u64>) -> Self {
+    /// Like [`Self::announce`], for a block with these `txids`, but never sends it in full.
+    pub(crate) fn abbreviate(
+        block: &Block,
+        txids: impl Iterator<Item = Txid>,
+        nonce: Option<u64>,
+    ) -> Self {
         let (Some(nonce), Some((coinbase, others))) = (nonce, block.transactions.split_first())
         else {
             return Self::Header(block.header);
@@ -68,7 +73,7 @@ impl BlockGossip {
             header: block.header,
             coinbase: coinbase.clone(),
             nonce,
-            short_ids: others.iter().map(|tx| key.short_id(&tx.txid())).collect(),
+            short_ids: txids.skip(1).map(|txid| key.short_id(&txid)).collect(),
         })
     }
 

@@ -57,3 +57,75 @@ fn each_valid_block_is_seen_once_before_it_becomes_the_tip() {
         assert_eq!(unread(&mut events), ["seen 2", "tip 2"]);
     }
 }
+
+#[test]
+fn only_the_first_plausible_child_of_the_tip_is_offered_for_announcement() {
+    let chain = TestChain::new();
+    let offered = || {
+        chain
+            .handle()
+            .new_block()
+            .borrow()
+            .as_ref()
+            .map(|it| it.hash())
+    };
+    let genesis = chain.reader().tip().hash;
+    let first = chain.extend(1).remove(0).hash();
+    assert_eq!(offered(), Some(first));
+
+    chain
+        .submit(&chain.block_on(genesis, Vec::new(), 1))
+        .unwrap();
+    let mut mutated = chain.block_on(first, Vec::new(), 0);
+    mutated.transactions[0].lock_time += 1;
+    chain.submit(&mutated).unwrap_err();
+    assert_eq!(offered(), Some(first));
+
+    let missing = OutPoint {
+        txid: Txid::from_bytes([7; 32]),
+        vout: 0,
+    };
+    let invalid = chain.block_on(first, vec![pay(1, &[missing], &[(2, COIN)])], 0);
+    chain.submit(&invalid).unwrap_err();
+    let second = chain.extend(1).remove(0).hash();
+    let of_series = chain.block_on(second, Vec::new(), 0);
+    chain
+        .handle()
+        .submit_unsynced_block_blocking(of_series)
+        .unwrap();
+    assert_eq!(offered(), Some(invalid.hash()));
+}
+
+#[test]
+fn submission_returns_after_the_fsync_and_a_found_block_is_synced_at_once() {
+    let chain = TestChain::new().syncing();
+    let first = chain.extend(1).remove(0);
+    assert!(!chain.handle().has_unsynced_blocking());
+    let found = PreparedBlock::mined(chain.block_on(first.hash(), Vec::new(), 0));
+    futures::executor::block_on(chain.handle().submit_found(found)).unwrap();
+    assert!(!chain.handle().has_unsynced_blocking());
+}
+
+#[test]
+fn connected_event_carries_the_txids_without_hashing_again() {
+    let chain = TestChain::new();
+    let mut events = chain.handle().subscribe();
+    let block = chain.extend(1).remove(0);
+    let connected = std::iter::from_fn(|| events.try_next()).find_map(|event| {
+        let (number, event) = event.unwrap();
+        match &*event {
+            Event::Chain(ChainEvent::Connected { block, .. }) => Some((number, block.clone())),
+            _ => None,
+        }
+    });
+    let (number, body) = connected.unwrap();
+    let with_txids = |number| chain.handle().events().connected_block(number, &body);
+    assert!(std::sync::Arc::ptr_eq(
+        &with_txids(number),
+        &with_txids(number)
+    ));
+    // An entry that has no block, as after its release, gives the same txids.
+    for number in [number, number + 1] {
+        assert_eq!(with_txids(number).txids(), [block.transactions[0].txid()]);
+    }
+}

@@ -202,7 +202,7 @@ fn crash_after_invalidation_leaves_no_candidate_with_missing_body() {
         }),
         raw: b1.to_bytes(),
         changed,
-        defer_sync: false,
+        expects_more: false,
     };
     engine.step(&mut TipChange::new(Some(&pending))).unwrap();
     assert!(engine.shared().block_index().is_invalid(&b2.hash()));

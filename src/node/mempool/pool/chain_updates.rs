@@ -7,7 +7,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use quarry_core::consensus::{ChainSpec, RuleError};
+use quarry_core::consensus::{ChainSpec, CheckedBlock, RuleError};
 use quarry_core::primitives::{Block, BlockHash, OutPoint, Txid};
 
 use super::Pool;
@@ -21,22 +21,29 @@ use crate::mempool::reorg::{MAX_LOCAL_CONFIRMED, PendingTx};
 impl Pool {
     /// Removes the transactions that a newly connected block confirms or conflicts with. The
     /// coinbase is skipped, because it spends no coins.
-    pub fn block_connected(&mut self, hash: BlockHash, height: u32, block: &Block) {
-        self.tip = hash;
+    pub(crate) fn remove_for_block(&mut self, height: u32, block: &CheckedBlock) {
+        self.tip = block.hash();
         self.estimator.block(height);
         if self.graph.is_empty() && self.fee_deltas.is_empty() && self.dropped.is_empty() {
             return;
         }
-        for tx in block.transactions.iter().skip(1) {
-            let txid = tx.txid();
-            self.fee_deltas.remove(&txid);
-            self.dropped.remove(&txid);
-            self.confirm(&txid, height);
+        // If few transactions can be expected to stay, it is faster to index those again.
+        let confirms_most = 3 * block.txids().len() > 2 * self.graph.len();
+        if confirms_most {
+            self.graph.clear_ordered_indexes();
+        }
+        for (tx, txid) in block.block().transactions.iter().zip(block.txids()).skip(1) {
+            self.fee_deltas.remove(txid);
+            self.dropped.remove(txid);
+            self.confirm(txid, height);
             for input in &tx.inputs {
                 if let Some(other) = self.graph.spender(&input.previous_output).copied() {
                     self.remove_with_descendants(&other, RemovalReason::Conflict);
                 }
             }
+        }
+        if confirms_most {
+            self.graph.rebuild_ordered_indexes();
         }
     }
 

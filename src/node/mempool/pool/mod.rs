@@ -6,9 +6,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::primitives::{
-    Amount, BlockHash, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid,
-};
+use quarry_core::primitives::{Amount, BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
 use quarry_core::util::sync::lock;
 
 use super::addresses::AddressDelta;
@@ -24,7 +22,6 @@ use super::pagination::{self, Cursor, Page};
 use super::policy::Policy;
 use super::priority::{FeeDeltas, Priority, TooManyPriorities};
 use super::reorg::ReorgQueue;
-use super::short_ids;
 use crate::events::{MempoolEvent, RemovalReason};
 
 /// Mempool statistics, as reported by `getmempoolinfo`.
@@ -372,12 +369,6 @@ impl Pool {
     /// mempool's size.
     pub fn page(&self, after: Option<Cursor>, max_bytes: u64) -> Page {
         pagination::page(&self.graph, after, max_bytes)
-    }
-
-    /// Returns the transaction for each short ID under `key`, or `None` if no transaction or
-    /// several match it. Takes one pass over the mempool, regardless of the number of IDs.
-    pub fn by_short_ids(&self, key: &ShortIdKey, ids: &[ShortId]) -> Vec<Option<Arc<Transaction>>> {
-        short_ids::by_short_ids(&self.graph, key, ids)
     }
 
     /// Selects transactions for a block within `max_bytes` and `max_sigops`, parents before

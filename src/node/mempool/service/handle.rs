@@ -23,6 +23,7 @@ use crate::mempool::pool::{MempoolInfo, Pool};
 use crate::mempool::priority::{Priority, TooManyPriorities};
 use crate::mempool::rate::FeeRate;
 use crate::mempool::read_view::ReadView;
+use crate::mempool::short_ids::{self, HashedTx};
 
 /// How long a query with a view waits for the events of a deep reorg, which are read from disk.
 const REORG_WAIT: Duration = Duration::from_secs(10);
@@ -254,6 +255,19 @@ impl MempoolHandle {
         by_short_ids, by_short_ids_blocking, (key: ShortIdKey, ids: Vec<ShortId>) -> Vec<Option<Arc<Transaction>>>,
         |pool| pool.by_short_ids(&key, &ids)
     }
+
+    /// Like [`Self::by_short_ids`], with the txids.
+    pub(crate) async fn match_short_ids(
+        &self,
+        key: ShortIdKey,
+        ids: Vec<ShortId>,
+    ) -> Vec<Option<HashedTx>> {
+        let (query, response) = query_command(move |it| short_ids::lookup(it.graph(), &key, &ids));
+        // If the mempool has stopped, this drops the query, which ends the wait.
+        let _ = self.commands.send(query).await;
+        response.await.unwrap_or_default()
+    }
+
     query! {
         /// Selects transactions for a block within `max_bytes` and `max_sigops`. Returns `None`
         /// once the mempool has stopped.

@@ -422,8 +422,8 @@ impl Task {
     }
 
     fn on_event(&mut self, event: Result<(u64, Arc<Event>), Lagged>) -> Result<(), MempoolError> {
-        let event = match event {
-            Ok((_, event)) => event,
+        let (number, event) = match event {
+            Ok(event) => event,
             Err(lagged) => {
                 log::debug!(
                     missed = lagged.missed,
@@ -445,13 +445,10 @@ impl Task {
         };
         self.revision += 1;
         match event {
-            ChainEvent::Connected {
-                hash,
-                height,
-                block,
-            } => {
-                self.pool.block_connected(*hash, *height, block);
-                self.orphans.after_block(block);
+            ChainEvent::Connected { height, block, .. } => {
+                let block = self.chain.events().connected_block(number, block);
+                self.pool.remove_for_block(*height, &block);
+                self.orphans.after_block(block.txids());
             }
             ChainEvent::Disconnected { block, .. } => {
                 self.pool

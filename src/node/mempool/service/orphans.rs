@@ -1,6 +1,6 @@
 //! Orphan reprocessing: stores orphans and revalidates them when their parents arrive.
 
-use quarry_core::primitives::Block;
+use quarry_core::primitives::{Block, Txid};
 use quarry_core::util::log;
 
 use super::batch::{Batch, BatchItem, Origin};
@@ -68,12 +68,12 @@ impl OrphanProcessor {
     }
 
     /// Removes the orphans that a block confirms, and queues those whose parents it confirms.
-    pub(super) fn after_block(&mut self, block: &Block) {
+    pub(super) fn after_block(&mut self, txids: &[Txid]) {
         if self.orphanage.len() == 0 {
             return;
         }
-        for tx in &block.transactions {
-            self.orphanage.on_accepted(&tx.txid(), true);
+        for txid in txids {
+            self.orphanage.on_accepted(txid, true);
         }
     }
 

@@ -25,7 +25,7 @@ use super::handle::MinerHandle;
 use super::hash_rate::HashRateAverage;
 use super::shared_work::SharedWork;
 use super::workers::{self, Report};
-use crate::chain::{BlockAccepted, ChainHandle, Clock, PreparedBlock};
+use crate::chain::{BlockAccepted, ChainHandle, Clock};
 use crate::mempool::MempoolHandle;
 use crate::miner::template::Template;
 use crate::miner::template_updater::{Miners, TemplateUpdater};
@@ -280,9 +280,9 @@ impl Controller {
         if self.last_mined_parent == Some(parent) && parent != self.chain.reader().tip().hash {
             return self.on_stale(template);
         }
-        let block = PreparedBlock::mined(template.block(extra_nonce, header));
+        let block = template.solved(extra_nonce, header);
         let hash = block.hash();
-        match self.chain.submit_prepared(block).await {
+        match self.chain.submit_found(block).await {
             Ok(BlockAccepted::NewTip { height }) => {
                 self.last_mined_parent = Some(parent);
                 self.shared.blocks_found.fetch_add(1, Ordering::Relaxed);

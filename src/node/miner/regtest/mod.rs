@@ -26,7 +26,7 @@ use tokio::sync::watch;
 
 use super::generate::GenerateError;
 use super::template::{Template, TemplateError};
-use crate::chain::{BlockAccepted, ChainHandle, PreparedBlock, SubmitError};
+use crate::chain::{BlockAccepted, ChainHandle, SubmitError};
 use crate::mempool::{MempoolHandle, TemplateTx};
 use quarry_core::sha256d::{NonceRange, NonceScanner};
 
@@ -173,7 +173,7 @@ impl Regtest {
             count: u32::MAX,
         });
         let header = header.expect("every second hash meets the regtest target");
-        let block = PreparedBlock::mined(template.block(extra_nonce, header));
+        let block = template.solved(extra_nonce, header);
         let id = BlockId {
             hash: block.hash(),
             height: template.height(),

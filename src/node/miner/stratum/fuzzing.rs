@@ -99,7 +99,7 @@ impl From<SessionOutput> for SessionReply {
         let took_share = output.took_share();
         Self {
             lines: output.lines,
-            block: output.block.map(|found| found.block),
+            block: output.block.map(|found| Block::clone(found.block.block())),
             took_share,
             closed: output.close,
         }

@@ -5,12 +5,13 @@ use std::mem;
 use std::sync::Arc;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::primitives::{Block, BlockHash, BlockHeader, PubkeyHash, Target};
+use quarry_core::primitives::{BlockHash, BlockHeader, PubkeyHash, Target};
 use serde_json::{Value, json};
 
 use super::difficulty::Difficulty;
 use super::limits::{MAX_JOBS, MAX_SHARES};
 use super::protocol::{Code, EXTRA_NONCE2_LEN, Rejection, Submission};
+use crate::chain::PreparedBlock;
 use crate::miner::coinbase::{Coinbase, EXTRA_NONCE_LEN};
 use crate::miner::template::Template;
 
@@ -28,14 +29,14 @@ pub(super) struct Work {
 }
 
 /// An accepted share.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub(super) struct Share {
     /// The difficulty credited to the worker.
     pub(super) difficulty: Difficulty,
     /// The highest difficulty that the share's hash satisfies.
     pub(super) reached: Difficulty,
     /// The full block, if the share also meets the network target.
-    pub(super) block: Option<Block>,
+    pub(super) block: Option<PreparedBlock>,
 }
 
 /// Per-connection parameters for validating shares.
@@ -246,7 +247,7 @@ impl Job {
             Difficulty::of(template.target())
         };
         let block =
-            is_block.then(|| template.block_with(header, self.coinbase.transaction(extra_nonce)));
+            is_block.then(|| template.solved_with(header, self.coinbase.transaction(extra_nonce)));
         let share = Share {
             difficulty,
             reached,

@@ -24,7 +24,7 @@ use super::payout::Payouts;
 use super::session::FoundBlock;
 use super::slot::Slot;
 use super::stats::{Stats, StratumInfo, WorkerInfo};
-use crate::chain::{BlockAccepted, ChainHandle, Clock, PreparedBlock};
+use crate::chain::{BlockAccepted, ChainHandle, Clock};
 use crate::http::reject_connection;
 use crate::mempool::MempoolHandle;
 
@@ -303,19 +303,15 @@ impl BlockSubmitter {
         *parent != tip && last_fork_tip.replace(tip) == Some(tip)
     }
 
-    /// Submits a solved block to the chain, from where it is announced to peers.
+    /// Submits a solved block to the chain, which also has it announced to peers.
     async fn submit(self: Arc<Self>, found: FoundBlock) {
         let FoundBlock { block, worker } = found;
-        let (hash, parent) = (block.hash(), block.header.prev_block);
+        let (hash, parent) = (block.hash(), block.block().header.prev_block);
         if self.is_surplus_stale_block(&parent) {
             self.stats.stale_block(&worker);
             return;
         }
-        match self
-            .chain
-            .submit_prepared(PreparedBlock::mined(block))
-            .await
-        {
+        match self.chain.submit_found(block).await {
             Ok(BlockAccepted::NewTip { height }) => {
                 self.stats.found_block(&worker);
                 log::info!(height, %hash, worker = &*worker, "an external miner found a block");
@@ -513,7 +509,7 @@ mod tests {
         };
         for height in 1..4 {
             for block in siblings(parent()) {
-                let worker = "worker".into();
+                let (block, worker) = (crate::chain::PreparedBlock::mined(block), "worker".into());
                 runtime.block_on(Arc::clone(&submitter).submit(FoundBlock { block, worker }));
             }
             assert_eq!(chain.reader().tip().height, height);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::primitives::{Block, PubkeyHash};
+use quarry_core::primitives::PubkeyHash;
 use serde_json::{Value, json};
 
 use super::difficulty::Difficulty;
@@ -20,6 +20,7 @@ use super::protocol::{
     self, Call, Code, EXTRA_NONCE2_LEN, Extension, Rejection, Request, Submission,
 };
 use super::vardiff::Vardiff;
+use crate::chain::PreparedBlock;
 
 /// Version bits that miners may roll (BIP320).
 const ROLLABLE: u32 = 0x1fff_e000;
@@ -69,7 +70,7 @@ pub(super) enum Event {
 /// A solved block to submit to the chain, and the worker that found it.
 #[derive(Debug)]
 pub(super) struct FoundBlock {
-    pub(super) block: Block,
+    pub(super) block: PreparedBlock,
     pub(super) worker: Arc<str>,
 }
 

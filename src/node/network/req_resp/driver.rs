@@ -104,10 +104,10 @@ impl RequestServer {
         query: Query,
         channel: ResponseChannel<Reply>,
     ) {
-        let in_memory = in_memory_block(compact, &query).map(Arc::as_ref);
+        let in_memory = in_memory_block(ctx, compact, &query);
         let peer = ctx.peers.get(&id);
         let is_proven = peer.is_some_and(|peer| self.requests.is_proven(peer.key));
-        let size = query.size(max_block_size(ctx), in_memory, is_proven);
+        let size = query.size(max_block_size(ctx), in_memory.as_deref(), is_proven);
         let address = peer.and_then(Peer::address);
         let group = address
             .and_then(NetGroup::of_address)
@@ -152,7 +152,7 @@ impl RequestServer {
             channel,
         } = queued;
         let protocol = query.protocol();
-        let in_memory = in_memory_block(compact, &query).cloned();
+        let in_memory = in_memory_block(ctx, compact, &query);
         let reader = ctx.chain.reader().clone();
         let mempool = ctx.mempool.clone();
         let (is_trusted, available) = (ctx.is_trusted(&peer), self.uploads.available(ctx.now()));
@@ -291,12 +291,16 @@ fn admit(peer: &mut Peer, now: Duration, request: &Request) -> bool {
     }
 }
 
-/// The reconstructed block that a query refers to, while the chain is validating it.
-fn in_memory_block<'a>(compact: &'a CompactBlocks, query: &Query) -> Option<&'a Arc<Block>> {
-    match query {
-        Query::BlockTransactions(request) => compact.validating(&request.block()),
-        Query::Headers(_) | Query::Blocks(..) | Query::Mempool(_) => None,
-    }
+/// The block whose transactions a query requests, if we may have announced it before storing it:
+/// one that we have reconstructed, or that was submitted locally.
+fn in_memory_block(ctx: &Context, compact: &CompactBlocks, query: &Query) -> Option<Arc<Block>> {
+    let Query::BlockTransactions(request) = query else {
+        return None;
+    };
+    let local = ctx.chain.new_block().borrow().clone();
+    let local = local.as_ref().filter(|it| it.hash() == request.block());
+    let reconstructed = compact.validating(&request.block());
+    reconstructed.or(local.map(|it| it.block())).cloned()
 }
 
 /// The maximum block size of this chain, in bytes.

@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::events::{ChainEvent, Event as NodeEvent, Lagged, MempoolEvent};
+use crate::events::{ChainEvent, Event as NodeEvent, EventReader, Lagged, MempoolEvent};
 use crate::network::behaviour::{Behaviour, BehaviourEvent};
 use crate::network::context::{Context, Effect, Outgoing};
 use crate::network::diagnosis::Diagnoser;
@@ -94,6 +94,7 @@ impl Service {
         cancel: CancellationToken,
     ) -> Result<(), NetworkError> {
         let mut events = self.ctx.chain.subscribe();
+        let mut new_block = self.ctx.chain.new_block();
         let mut tick = pin!(sleep(Duration::ZERO));
         let mut commands_open = true;
         loop {
@@ -116,9 +117,14 @@ impl Service {
                 },
                 event = events.next() => {
                     self.on_node_event(event);
-                    // One block can cause thousands of mempool removal events.
-                    for event in std::iter::from_fn(|| events.try_next()).take(EVENTS_AT_ONCE) {
-                        self.on_node_event(event);
+                    self.on_queued_events(&mut events);
+                }
+                Ok(()) = new_block.changed() => {
+                    let block = new_block.borrow_and_update().clone();
+                    // These may announce the block's ancestors, which peers need first.
+                    self.on_queued_events(&mut events);
+                    if let Some(block) = block {
+                        self.blocks.announce_early(&mut self.ctx, &self.sync, &block);
                     }
                 }
                 () = &mut tick => {
@@ -568,7 +574,6 @@ impl Service {
             TaskResult::CompactAssembled { fill, block } => {
                 self.drive_compact(|machine, now| machine.assembled(now, fill, block))
             }
-            TaskResult::Announcement(message) => self.blocks.publish(ctx, message),
             TaskResult::BatchValidated {
                 source,
                 id,
@@ -611,10 +616,17 @@ impl Service {
         Ok(())
     }
 
+    /// One block can cause thousands of mempool removal events.
+    fn on_queued_events(&mut self, events: &mut EventReader) {
+        for event in std::iter::from_fn(|| events.try_next()).take(EVENTS_AT_ONCE) {
+            self.on_node_event(event);
+        }
+    }
+
     fn on_node_event(&mut self, event: Result<(u64, Arc<NodeEvent>), Lagged>) {
         match event {
-            Ok((_, event)) => match &*event {
-                NodeEvent::Chain(event) => self.on_chain_event(event),
+            Ok((number, event)) => match &*event {
+                NodeEvent::Chain(event) => self.on_chain_event(number, event),
                 NodeEvent::Mempool(MempoolEvent::Added {
                     tx, relay: true, ..
                 }) => self.transactions.announce(self.ctx.now(), Arc::clone(tx)),
@@ -632,12 +644,12 @@ impl Service {
         }
     }
 
-    fn on_chain_event(&mut self, event: &ChainEvent) {
+    fn on_chain_event(&mut self, number: u64, event: &ChainEvent) {
         match event {
             ChainEvent::Connected { hash, block, .. } => {
                 self.compact.machine.on_connected(hash);
-                self.blocks
-                    .announce_tip(&mut self.ctx, &self.sync, *hash, block);
+                let block = self.ctx.chain.events().connected_block(number, block);
+                self.blocks.announce_tip(&mut self.ctx, &self.sync, block);
             }
             ChainEvent::TipChanged { .. } => self.on_tip_changed(),
             ChainEvent::HeadersAdvanced { .. } | ChainEvent::Rejected { .. } => {

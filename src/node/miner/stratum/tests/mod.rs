@@ -19,7 +19,7 @@ use super::session::{Event, SessionOutput};
 use crate::miner::template::Template;
 
 fn block_of(output: &mut SessionOutput) -> Block {
-    output.block.take().expect("a block").block
+    Block::clone(output.block.take().expect("a block").block.block())
 }
 
 #[test]

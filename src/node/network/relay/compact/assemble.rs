@@ -3,24 +3,37 @@
 
 use std::sync::Arc;
 
-use quarry_core::primitives::{Block, BlockHeader, Encode, Transaction};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Block, BlockHeader, Encode, Transaction, Txid};
 
+use crate::chain::PreparedBlock;
 use crate::wire::limits::MAX_BLOCK_BYTES;
 
-/// Builds the block, or returns `None` if it is oversized, mutated or has the wrong merkle root.
-pub(crate) fn assemble(header: BlockHeader, transactions: &[Arc<Transaction>]) -> Option<Block> {
+/// A transaction of a block, with its txid if it comes from the mempool. A peer's is not hashed yet.
+pub(crate) type Part = (Option<Txid>, Arc<Transaction>);
+
+/// Builds and checks the block, or returns `None` if it is oversized, mutated or has the wrong
+/// merkle root.
+pub(crate) fn assemble(
+    spec: &ChainSpec,
+    header: BlockHeader,
+    parts: &[Part],
+) -> Option<PreparedBlock> {
     // Check the size before cloning: a forged compact block can reference too many transactions.
-    let bytes: usize = transactions.iter().map(|tx| tx.encoded_len()).sum();
+    let bytes: usize = parts.iter().map(|(_, tx)| tx.encoded_len()).sum();
     if bytes > MAX_BLOCK_BYTES {
         return None;
     }
-    let transactions = transactions.iter().map(|tx| (**tx).clone()).collect();
+    let (txids, transactions) = parts
+        .iter()
+        .map(|(txid, tx)| (txid.unwrap_or_else(|| tx.txid()), (**tx).clone()))
+        .unzip();
     let block = Block {
         header,
         transactions,
     };
-    let (root, mutated) = block.compute_merkle_root();
-    (root == header.merkle_root && !mutated).then_some(block)
+    let mut block = PreparedBlock::received(Arc::new(block)).with_txids(txids);
+    block.matches_header(spec).then_some(block)
 }
 
 /// Returns the transactions at `indexes`, or an empty list if any index is out of range.

@@ -7,6 +7,9 @@ use std::time::Duration;
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, ShortId, ShortIdKey, Transaction};
 use quarry_core::util::TokenBucket;
 
+use super::assemble::Part;
+use crate::chain::PreparedBlock;
+use crate::mempool::HashedTx;
 use crate::network::limits::{STALL_TIMEOUT, block_transactions_quota, max_streams};
 use crate::network::sync::{PeerKey, Progress, Reconstructing};
 use crate::wire::{BlockTransactionsRequest, CompactBlock, Protocol};
@@ -53,14 +56,14 @@ pub(crate) enum Action {
         fill: ReconstructionId,
         header: BlockHeader,
         /// Candidate transactions, in block order.
-        transactions: Vec<Arc<Transaction>>,
+        transactions: Vec<Part>,
     },
     /// Submit the reconstructed block to the chain.
     Submit {
         /// The announcing peer.
         peer: PeerKey,
         /// The block, with a verified merkle root.
-        block: Arc<Block>,
+        block: Box<PreparedBlock>,
         /// Whether to announce the block ourselves: the compact block that we relayed came from
         /// another peer and may be forged.
         announce: bool,
@@ -91,7 +94,7 @@ enum State {
 struct Request {
     header: BlockHeader,
     /// The block's transactions in order; `None` where missing.
-    found: Vec<Option<Arc<Transaction>>>,
+    found: Vec<Option<Part>>,
     /// When the request counts as stalled; `None` once it has. A late response is still accepted.
     stall_at: Option<Duration>,
 }
@@ -200,15 +203,17 @@ impl CompactBlocks {
         &mut self,
         now: Duration,
         fill: ReconstructionId,
-        matches: Vec<Option<Arc<Transaction>>>,
+        matches: Vec<Option<HashedTx>>,
         is_downloading: bool,
     ) -> Option<Action> {
         let State::Matching(compact) = &self.entries.get(&fill)?.state else {
             return None;
         };
         let (header, count) = (compact.header, compact.short_ids.len());
-        let coinbase = Some(Arc::new(compact.coinbase.clone()));
-        let matches = matches.into_iter().chain(std::iter::repeat(None));
+        let coinbase = Some((None, Arc::new(compact.coinbase.clone())));
+        let to_part = |(txid, tx)| (Some(txid), tx);
+        let matches = matches.into_iter().map(|found| found.map(to_part));
+        let matches = matches.chain(std::iter::repeat(None));
         let found: Vec<_> = std::iter::once(coinbase)
             .chain(matches.take(count))
             .collect();
@@ -231,7 +236,7 @@ impl CompactBlocks {
         now: Duration,
         fill: ReconstructionId,
         header: BlockHeader,
-        found: Vec<Option<Arc<Transaction>>>,
+        found: Vec<Option<Part>>,
     ) -> Option<Action> {
         let missing = (0..).zip(&found).filter(|(_, tx)| tx.is_none());
         let indexes = missing.map(|(index, _)| index).collect();
@@ -297,7 +302,7 @@ impl CompactBlocks {
         if transactions.len() != found.iter().filter(|tx| tx.is_none()).count() {
             return self.abandon(now, fill, header);
         }
-        let mut sent = transactions.into_iter().map(Arc::new);
+        let mut sent = transactions.into_iter().map(|tx| (None, Arc::new(tx)));
         let found = std::mem::take(found).into_iter();
         let all = found.filter_map(|tx| tx.or_else(|| sent.next())).collect();
         self.assemble(fill, header, all)
@@ -335,7 +340,7 @@ impl CompactBlocks {
         &mut self,
         fill: ReconstructionId,
         header: BlockHeader,
-        transactions: Vec<Arc<Transaction>>,
+        transactions: Vec<Part>,
     ) -> Option<Action> {
         self.entries.get_mut(&fill)?.state = State::Assembling(header);
         Some(Action::Assemble {
@@ -350,7 +355,7 @@ impl CompactBlocks {
         &mut self,
         now: Duration,
         fill: ReconstructionId,
-        block: Option<Arc<Block>>,
+        block: Option<Box<PreparedBlock>>,
     ) -> Option<Action> {
         let entry = self.entries.get_mut(&fill)?;
         let State::Assembling(header) = entry.state else {
@@ -359,7 +364,7 @@ impl CompactBlocks {
         let Some(block) = block else {
             return self.abandon(now, fill, header);
         };
-        entry.state = State::Validating(Arc::clone(&block));
+        entry.state = State::Validating(Arc::clone(block.block()));
         let announce = !entry.relayed;
         self.entries
             .retain(|other, _| other.block != fill.block || *other == fill);

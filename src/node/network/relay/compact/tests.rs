@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{
     Block, BlockHash, BlockHeader, CompactTarget, MerkleRoot, OutPoint, Script, Transaction, TxIn,
     TxOut, UncheckedAmount,
@@ -10,6 +11,7 @@ use quarry_core::primitives::{
 
 use super::machine::MAX_REQUESTS_PER_PEER;
 use super::{Action, CompactBlocks, ReconstructionId, assemble, pick};
+use crate::mempool::HashedTx;
 use crate::network::sync::{PeerKey, Progress};
 use crate::network::testing::ms;
 use crate::wire::limits::MAX_GOSSIP_BLOCK;
@@ -67,10 +69,10 @@ fn fill(block: &Block) -> ReconstructionId {
 }
 
 /// The lookup result of a mempool that has the transactions whose index satisfies `knows`.
-fn matches(block: &Block, knows: impl Fn(usize) -> bool) -> Vec<Option<Arc<Transaction>>> {
+fn matches(block: &Block, knows: impl Fn(usize) -> bool) -> Vec<Option<HashedTx>> {
     let others = block.transactions.iter().enumerate().skip(1);
     others
-        .map(|(index, tx)| knows(index).then(|| Arc::new(tx.clone())))
+        .map(|(index, tx)| knows(index).then(|| (tx.txid(), Arc::new(tx.clone()))))
         .collect()
 }
 
@@ -102,7 +104,8 @@ fn run_assembly(compact: &mut CompactBlocks, action: Option<Action>) -> Option<A
             transactions,
         }) => {
             assert!(compact.is_reconstructing(&fill.block));
-            compact.assembled(ms(0), fill, assemble(header, &transactions).map(Arc::new))
+            let block = assemble(&ChainSpec::regtest(), header, &transactions);
+            compact.assembled(ms(0), fill, block.map(Box::new))
         }
         other => panic!("unexpected {other:?}"),
     }
@@ -140,7 +143,7 @@ proptest! {
             prop_assert!(known.iter().all(|known| *known));
         }
         match run_assembly(&mut compact, action) {
-            Some(Action::Submit { peer: PEER, block: whole, announce: false }) => prop_assert_eq!(&*whole, &block),
+            Some(Action::Submit { peer: PEER, block: whole, announce: false }) => prop_assert_eq!(&**whole.block(), &block),
             other => prop_assert!(false, "unexpected {:?}", other),
         }
         prop_assert!(!compact.is_reconstructing(&hash));
@@ -211,7 +214,7 @@ fn short_id_collision_falls_back_to_full_download() {
     ));
 
     let mut found = matches(&block, |_| true);
-    found[2] = Some(Arc::new(transaction(99)));
+    found[2] = Some((transaction(99).txid(), Arc::new(transaction(99))));
     assert!(
         compact
             .announced(ms(0), PEER, announce(&block), true)
@@ -434,10 +437,14 @@ fn alternating_attackers_cannot_delay_a_block() {
 #[test]
 fn mutated_block_is_not_assembled() {
     let block = block(0, 6);
-    let mut transactions: Vec<_> = block.transactions.iter().cloned().map(Arc::new).collect();
-    assert!(assemble(block.header, &transactions).is_some());
-    transactions.extend_from_within(4..);
-    assert!(assemble(block.header, &transactions).is_none());
+    let parts = block
+        .transactions
+        .iter()
+        .map(|tx| (None, Arc::new(tx.clone())));
+    let (spec, mut parts) = (ChainSpec::regtest(), parts.collect::<Vec<_>>());
+    assert!(assemble(&spec, block.header, &parts).is_some());
+    parts.extend_from_within(4..);
+    assert!(assemble(&spec, block.header, &parts).is_none());
 }
 
 #[test]

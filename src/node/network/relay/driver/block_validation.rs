@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use libp2p::PeerId;
 use libp2p::gossipsub::MessageId;
-use quarry_core::primitives::{Block, BlockHeader};
+use quarry_core::primitives::BlockHeader;
 use quarry_core::util::log;
 
-use crate::chain::{ChainHandle, SubmitError};
+use crate::chain::{ChainHandle, PreparedBlock, SubmitError};
 use crate::network::peers::Misbehavior;
 use crate::network::relay::gossip::Form;
 use crate::network::sync::driver::{SnapshotSource, block_result, headers_result, with_snapshot};
-use crate::network::task_result::{AnnouncementResult, TaskResult};
+use crate::network::task_result::{Announced, AnnouncementResult, TaskResult};
 use crate::wire::BlockGossip;
 
 /// Performs the checks needed before relaying a block announcement: its encoding, the header rules
@@ -46,13 +46,18 @@ fn check_block_message(
             return Ok(AnnouncementResult::Bad(Misbehavior::BadGossip));
         }
     };
-    if let BlockGossip::Whole(block) = &message {
-        let (root, mutated) = block.compute_merkle_root();
-        if mutated || root != block.header.merkle_root {
-            return Ok(AnnouncementResult::Bad(Misbehavior::BadGossip));
+    let (header, form) = (*message.header(), Form::of(&message));
+    let content = match message {
+        BlockGossip::Whole(block) => {
+            let mut block = Box::new(PreparedBlock::received(Arc::new(block)));
+            if !block.matches_header(chain.reader().spec()) {
+                return Ok(AnnouncementResult::Bad(Misbehavior::BadGossip));
+            }
+            Announced::Whole(block)
         }
-    }
-    let header = *message.header();
+        BlockGossip::Compact(compact) => Announced::Compact(Box::new(compact)),
+        BlockGossip::Header(header) => Announced::Header(header),
+    };
     if let Err(error) = chain.check_header(&header) {
         return announcement_result(&error, &header, data).ok_or_else(|| error.to_string());
     }
@@ -66,9 +71,14 @@ fn check_block_message(
         .header_info(&hash)
         .is_some_and(|info| info.tx_count.is_some());
     Ok(if have {
-        AnnouncementResult::Known(hash, Form::of(&message))
+        AnnouncementResult::Known(hash, form)
     } else {
-        AnnouncementResult::NewBlock(message)
+        AnnouncementResult::NewBlock {
+            hash,
+            form,
+            bytes: data.len(),
+            content,
+        }
     })
 }
 
@@ -97,10 +107,11 @@ pub(super) async fn submit_gossip_block(
     chain: ChainHandle,
     snapshots: Arc<SnapshotSource>,
     source: Option<PeerId>,
-    block: Arc<Block>,
+    block: PreparedBlock,
 ) -> TaskResult {
-    let hash = block.header.hash();
-    let result = match block_result(chain.submit_block(block).await) {
+    let hash = block.hash();
+    let accepted = async { chain.send_prepared(block, false).await?.wait().await };
+    let result = match block_result(accepted.await) {
         Ok(result) => result,
         Err(gone) => return TaskResult::ChainStopped(gone),
     };

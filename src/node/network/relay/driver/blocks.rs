@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 use libp2p::gossipsub::{MessageId, PublishError};
-use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode, ShortId};
+use quarry_core::consensus::CheckedBlock;
+use quarry_core::primitives::{BlockHash, BlockHeader, Encode};
 use quarry_core::util::{TokenBucket, log};
 
 use super::{block_validation, count_ignored, ignore, liveness, report};
+use crate::chain::PreparedBlock;
 use crate::network::context::{Context, Effect};
 use crate::network::limits::{MAX_BLOCK_VALIDATIONS, MIN_SIDE_BLOCK_COST, side_blocks_quota};
 use crate::network::relay::gossip::{
@@ -17,7 +19,7 @@ use crate::network::relay::gossip::{
 };
 use crate::network::sync::driver::{SnapshotSource, SyncDriver, exceeds_tip_work};
 use crate::network::sync::{BlockValidationResult, ChainSnapshot, PeerStatus, SyncEvent};
-use crate::network::task_result::{AnnouncementResult, Relay, TaskResult};
+use crate::network::task_result::{Announced, AnnouncementResult, Relay};
 use crate::wire::BlockGossip;
 use crate::wire::limits::MAX_GOSSIP_BLOCK;
 
@@ -35,7 +37,7 @@ pub(crate) struct BlockRelay {
     orphans: Orphans,
     /// Blocks connected since the last announcement that gossip has not carried, oldest first.
     /// `None` if they are too many or too large to announce one by one.
-    unannounced: Option<Vec<(BlockHash, Arc<Block>)>>,
+    unannounced: Option<Vec<Arc<CheckedBlock>>>,
     /// The latest announcement that had no peer to go to. Older ones are not worth a retry.
     held: Option<Announcement>,
 }
@@ -142,10 +144,8 @@ impl BlockRelay {
             return self.hold_orphan(ctx, orphan);
         }
         let announced = match &outcome {
-            AnnouncementResult::NewBlock(message) => {
-                Some((message.header().hash(), Form::of(message)))
-            }
-            AnnouncementResult::Known(hash, form) => Some((*hash, *form)),
+            AnnouncementResult::NewBlock { hash, form, .. }
+            | AnnouncementResult::Known(hash, form) => Some((*hash, *form)),
             _ => None,
         };
         // Each form of announcement is relayed once per block.
@@ -162,31 +162,10 @@ impl BlockRelay {
             count_ignored(ctx, source);
         }
         report(ctx, id, source, relay);
-        if let AnnouncementResult::NewBlock(message) = &outcome {
-            let now = ctx.now();
-            self.recent_blocks
-                .note_sending(now, announced_bytes(message));
-            if let Some(peer) = ctx.peers.get_mut(&source) {
-                peer.block_at = Some(now);
-            }
-        }
         match outcome {
-            AnnouncementResult::NewBlock(BlockGossip::Whole(block)) => {
-                self.submit_block(ctx, Some(source), Arc::new(block));
-            }
-            AnnouncementResult::NewBlock(BlockGossip::Compact(compact)) => {
-                if let Some(peer) = ctx.peers.get(&source) {
-                    let peer = peer.key;
-                    ctx.emit(Effect::CompactBlock {
-                        peer,
-                        compact: Box::new(compact),
-                        relayed: is_first,
-                    });
-                }
-            }
-            // Sync downloads the block once its header is stored.
-            AnnouncementResult::NewBlock(BlockGossip::Header(header)) => {
-                self.submit_header(ctx, source, header);
+            AnnouncementResult::NewBlock { bytes, content, .. } => {
+                self.recent_blocks.note_sending(ctx.now(), bytes);
+                self.on_new_block(ctx, source, content, is_first);
             }
             AnnouncementResult::Bad(misbehavior) => ctx.penalize(source, misbehavior),
             AnnouncementResult::Known(..)
@@ -194,6 +173,26 @@ impl BlockRelay {
             | AnnouncementResult::Stale
             | AnnouncementResult::Future
             | AnnouncementResult::OurFault => {}
+        }
+    }
+
+    /// Processes the announcement of a block that we lack. `relayed` is whether we forwarded it.
+    fn on_new_block(&mut self, ctx: &mut Context, source: PeerId, block: Announced, relayed: bool) {
+        let now = ctx.now();
+        let peer = ctx.peers.get_mut(&source).map(|peer| {
+            peer.block_at = Some(now);
+            peer.key
+        });
+        match (block, peer) {
+            (Announced::Whole(block), _) => self.submit_block(ctx, Some(source), *block),
+            (Announced::Compact(compact), Some(peer)) => ctx.emit(Effect::CompactBlock {
+                peer,
+                compact,
+                relayed,
+            }),
+            (Announced::Compact(_), None) => {}
+            // Sync downloads the block once its header is stored.
+            (Announced::Header(header), _) => self.submit_header(ctx, source, header),
         }
     }
 
@@ -218,9 +217,10 @@ impl BlockRelay {
         &mut self,
         ctx: &mut Context,
         source: Option<PeerId>,
-        block: Arc<Block>,
+        block: PreparedBlock,
     ) {
-        if !self.may_store(ctx, source, &block.header, block.encoded_len()) {
+        let body = block.block();
+        if !self.may_store(ctx, source, &body.header, body.encoded_len()) {
             ctx.emit(Effect::BlockDropped(block.hash()));
             return;
         }
@@ -260,47 +260,57 @@ impl BlockRelay {
         ctx.notify_sync(SyncEvent::Snapshot(snapshot));
     }
 
+    /// Announces the chain's [new block](crate::chain::ChainHandle::new_block) before it is
+    /// connected. Peers do not penalize the announcement of an invalid block, but they do penalize
+    /// its download. A header, which would start that download, therefore waits for
+    /// [`Self::announce_tip`].
+    pub(crate) fn announce_early(
+        &mut self,
+        ctx: &mut Context,
+        sync: &SyncDriver,
+        block: &CheckedBlock,
+    ) {
+        let extends_tip = block.block().header.prev_block == ctx.chain.reader().tip().hash;
+        if extends_tip && !is_behind(ctx, sync) && !self.is_recent(&block.hash()) {
+            let announcement = self.announcement(ctx, block);
+            if announcement.form != Form::Header {
+                self.publish(ctx, announcement);
+            }
+        }
+    }
+
     /// Handles a connected block. If it is the tip and no more blocks are being downloaded,
-    /// announces the new blocks that did not arrive by gossip.
-    ///
-    /// Reads the chain directly, because sync's snapshot may be outdated and the last block of a
-    /// burst must be announced. Unproven claims and withheld blocks do not suppress announcements.
+    /// announces the new blocks that gossip has not carried yet.
     pub(crate) fn announce_tip(
         &mut self,
         ctx: &mut Context,
         sync: &SyncDriver,
-        hash: BlockHash,
-        block: &Arc<Block>,
+        block: Arc<CheckedBlock>,
     ) {
-        let reader = ctx.chain.reader();
-        let (best, tip) = (reader.best_header().height, reader.tip());
-        let behind = best.saturating_sub(tip.height) > 1 && sync.machine.is_downloading();
-        let is_new = !self.recent_blocks.contains(&hash);
-        if behind || tip.hash != hash {
+        let tip = ctx.chain.reader().tip();
+        if tip.hash != block.hash() || is_behind(ctx, sync) {
+            let best = ctx.chain.reader().best_header().height;
             log::debug!(height = tip.height, best, "not announcing block");
-            if is_new {
-                self.announce_later(hash, block);
+            if !self.is_recent(&block.hash()) {
+                self.announce_later(block);
             }
             return;
         }
-        let ancestors = self.unannounced.replace(Vec::new());
-        for (hash, block) in ancestors.unwrap_or_default() {
-            if !self.recent_blocks.contains(&hash) {
-                self.publish_block(ctx, hash, block);
+        let ancestors = self.unannounced.replace(Vec::new()).unwrap_or_default();
+        for block in ancestors.into_iter().chain([block]) {
+            if !self.is_recent(&block.hash()) {
+                self.publish_block(ctx, &block);
             }
-        }
-        if !self.recent_blocks.contains(&hash) {
-            self.publish_block(ctx, hash, Arc::clone(block));
         }
     }
 
-    fn announce_later(&mut self, hash: BlockHash, block: &Arc<Block>) {
+    fn announce_later(&mut self, block: Arc<CheckedBlock>) {
         match &mut self.unannounced {
             Some(blocks)
                 if blocks.len() < MAX_ANNOUNCED_BLOCKS
                     && block.encoded_len() <= MAX_GOSSIP_BLOCK =>
             {
-                blocks.push((hash, Arc::clone(block)));
+                blocks.push(block);
             }
             blocks => *blocks = None,
         }
@@ -309,32 +319,30 @@ impl BlockRelay {
     /// Cancels the announcement of a block that has left the active chain.
     pub(crate) fn on_block_disconnected(&mut self, hash: &BlockHash) {
         if let Some(blocks) = &mut self.unannounced {
-            blocks.retain(|(other, _)| other != hash);
+            blocks.retain(|block| block.hash() != *hash);
         }
     }
 
-    /// Announces a block. For a large block, a background task computes the short IDs.
-    pub(crate) fn publish_block(&mut self, ctx: &mut Context, hash: BlockHash, block: Arc<Block>) {
+    /// Announces a block.
+    pub(crate) fn publish_block(&mut self, ctx: &mut Context, block: &CheckedBlock) {
+        let announcement = self.announcement(ctx, block);
+        self.publish(ctx, announcement);
+    }
+
+    /// Encodes a block in the form that its size and the rate of full blocks allow.
+    fn announcement(&mut self, ctx: &Context, block: &CheckedBlock) -> Announcement {
         let (now, bytes) = (ctx.now(), block.encoded_len());
         // Without a nonce, only the header is announced.
         let nonce = getrandom::u64().ok().filter(|_| ctx.config.compact_blocks);
-        if bytes > MAX_GOSSIP_BLOCK {
-            let bytes = block.transactions.len() * size_of::<ShortId>();
-            self.recent_blocks.note_sending(now, bytes);
-            ctx.tasks.spawn_blocking(move || {
-                let message = BlockGossip::abbreviate(&block, nonce);
-                TaskResult::Announcement(Announcement::new(hash, &message))
-            });
-            return;
-        }
-        let message = if self.recent_blocks.try_publish_in_full(now, bytes) {
-            BlockGossip::announce(&block, nonce)
+        let recent = &mut self.recent_blocks;
+        let message = if bytes <= MAX_GOSSIP_BLOCK && recent.try_publish_in_full(now, bytes) {
+            BlockGossip::announce(block.block(), nonce)
         } else {
-            BlockGossip::abbreviate(&block, nonce)
+            BlockGossip::abbreviate(block.block(), block.txids().iter().copied(), nonce)
         };
-        self.recent_blocks
-            .note_sending(now, announced_bytes(&message));
-        self.publish(ctx, Announcement::new(hash, &message));
+        let announcement = Announcement::new(block.hash(), &message);
+        recent.note_sending(now, announcement.data.len());
+        announcement
     }
 
     /// Whether announcements wait for their parent.
@@ -343,7 +351,7 @@ impl BlockRelay {
     }
 
     /// Publishes an announcement, or holds it until a peer subscribes.
-    pub(crate) fn publish(&mut self, ctx: &mut Context, announcement: Announcement) {
+    fn publish(&mut self, ctx: &mut Context, announcement: Announcement) {
         self.recent_blocks
             .note(announcement.hash, announcement.form);
         let (topic, data) = (ctx.topics.blocks.hash(), announcement.data.clone());
@@ -378,13 +386,14 @@ pub(crate) fn on_block_validated(
     }
 }
 
-/// The approximate size of a block announcement.
-fn announced_bytes(message: &BlockGossip) -> usize {
-    match message {
-        BlockGossip::Whole(block) => block.encoded_len(),
-        BlockGossip::Compact(compact) => size_of_val(compact.short_ids.as_slice()),
-        BlockGossip::Header(_) => 0,
-    }
+/// Whether sync is downloading further blocks, so that the tip is not worth announcing.
+///
+/// Reads the chain directly, because sync's snapshot may be outdated and the last block of a burst
+/// must be announced. Unproven claims and withheld blocks do not suppress announcements.
+fn is_behind(ctx: &Context, sync: &SyncDriver) -> bool {
+    let reader = ctx.chain.reader();
+    let (best, tip) = (reader.best_header().height, reader.tip().height);
+    best.saturating_sub(tip) > 1 && sync.machine.is_downloading()
 }
 
 /// Requests headers from a peer whose block we could not process, since gossip will not resend

@@ -37,7 +37,7 @@ impl CompactDriver {
             Action::Match { fill, key, ids } => {
                 let mempool = ctx.mempool.clone();
                 ctx.tasks.spawn(async move {
-                    let matches = mempool.by_short_ids(key, ids).await;
+                    let matches = mempool.match_short_ids(key, ids).await;
                     TaskResult::CompactMatched { fill, matches }
                 });
             }
@@ -59,22 +59,24 @@ impl CompactDriver {
                 header,
                 transactions,
             } => {
+                let spec = Arc::clone(ctx.chain.reader().spec());
                 ctx.tasks
                     .spawn_blocking(move || TaskResult::CompactAssembled {
                         fill,
-                        block: assemble(header, &transactions).map(Arc::new),
+                        block: assemble(&spec, header, &transactions).map(Box::new),
                     });
             }
             Action::Submit {
                 peer,
-                block,
+                mut block,
                 announce,
             } => {
-                if announce {
-                    blocks.publish_block(ctx, block.hash(), Arc::clone(&block));
+                // The assembly has cached the result of the checks.
+                if announce && let Ok(checked) = block.check(ctx.chain.reader().spec()) {
+                    blocks.publish_block(ctx, &checked);
                 }
                 let source = ctx.peers.by_key(peer);
-                blocks.submit_block(ctx, source, block);
+                blocks.submit_block(ctx, source, *block);
             }
             Action::FetchFull { peer, header } => {
                 let hash = header.hash();
