@@ -11,10 +11,11 @@ use quarry_core::util::log::Target;
 const LAYERS: &[(&str, &str)] = &[
     ("core/util", ""),
     ("core/os", "util"),
-    ("core/primitives", ""),
+    ("core/sha256", ""),
+    ("core/primitives", "sha256"),
     ("core/keys", "primitives"),
     ("core/consensus", "util primitives keys"),
-    ("core/sha256d", "primitives consensus"),
+    ("core/sha256d", "sha256 primitives consensus"),
     ("node/wire", ""),
     ("node/http", ""),
     ("node/events", ""),
@@ -69,7 +70,8 @@ const CONFINED: [(&str, &str); 6] = [
 ];
 
 /// The only files with `unsafe`: the SIMD kernels.
-const UNSAFE: [&str; 4] = [
+const UNSAFE: [&str; 5] = [
+    "core/sha256/avx2.rs",
     "core/sha256d/armv8.rs",
     "core/sha256d/avx2.rs",
     "core/sha256d/avx512.rs",

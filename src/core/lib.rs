@@ -7,5 +7,6 @@ pub mod keys;
 #[cfg(unix)]
 pub mod os;
 pub mod primitives;
+mod sha256;
 pub mod sha256d;
 pub mod util;

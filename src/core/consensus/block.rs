@@ -63,8 +63,7 @@ impl CheckedBlock {
 
     /// Wraps a block without checking it, for blocks that were checked before they were stored.
     pub fn trusted(block: Arc<Block>, hash: BlockHash) -> Self {
-        let txids = block.transactions.iter().map(Transaction::txid).collect();
-        let encoded_len = block.encoded_len();
+        let (txids, encoded_len) = (block.txids(), block.encoded_len());
         Self::hashed(block, hash, txids, encoded_len)
     }
 

@@ -5,6 +5,7 @@ use super::hash::{BlockHash, MerkleRoot, Txid, sha256d};
 use super::merkle::merkle_root;
 use super::target::CompactTarget;
 use super::transaction::Transaction;
+use crate::sha256::digests;
 
 /// Length of a serialized block header in bytes.
 pub const HEADER_LEN: usize = 80;
@@ -100,10 +101,7 @@ impl Block {
         }
         let starts = offsets.iter().copied();
         let ends = starts.clone().skip(1).chain(std::iter::once(bytes.len()));
-        let txids = starts
-            .zip(ends)
-            .map(|(start, end)| Txid::from_bytes(sha256d(&bytes[start..end])))
-            .collect();
+        let txids = txids_of(starts.zip(ends).map(|(start, end)| &bytes[start..end]));
         let block = Self {
             header,
             transactions,
@@ -134,9 +132,17 @@ impl Block {
     /// Computes the merkle root, and whether the tree is mutated by duplicate transactions
     /// (CVE-2012-2459).
     pub fn compute_merkle_root(&self) -> (MerkleRoot, bool) {
-        let txids: Vec<Txid> = self.transactions.iter().map(Transaction::txid).collect();
-        merkle_root(&txids)
+        merkle_root(&self.txids())
     }
+
+    /// Computes the txids, in block order.
+    pub(crate) fn txids(&self) -> Vec<Txid> {
+        txids_of(self.transactions.iter().map(Encode::to_bytes))
+    }
+}
+
+fn txids_of(serialized: impl Iterator<Item: AsRef<[u8]>>) -> Vec<Txid> {
+    digests(digests(serialized)).map(Txid::from_bytes).collect()
 }
 
 impl Encode for Block {

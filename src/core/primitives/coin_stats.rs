@@ -1,12 +1,14 @@
 //! Incrementally maintained statistics and checksum of the UTXO set.
 
+use std::iter::once;
+
 use ruint::aliases::U256;
 use serde::{Deserialize, Serialize};
 
-use super::codec::Encode;
 use super::coin::{Coin, UtxoDiff};
-use super::hash::{BlockHash, sha256};
+use super::hash::BlockHash;
 use super::transaction::OutPoint;
+use crate::sha256::digests;
 
 /// Statistics of the UTXO set at one block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,26 +34,37 @@ pub struct CoinStats {
 pub struct CoinAccumulator([u8; 32]);
 
 impl CoinAccumulator {
-    fn element(outpoint: &OutPoint, coin: &Coin) -> U256 {
-        let mut bytes = Vec::with_capacity(36 + 8 + 20 + 4 + 1);
-        outpoint.encode(&mut bytes);
-        coin.value.units().encode(&mut bytes);
-        bytes.extend_from_slice(coin.pubkey_hash.as_bytes());
-        coin.height.encode(&mut bytes);
-        bytes.push(u8::from(coin.is_coinbase));
-        U256::from_be_bytes(sha256(&bytes))
+    /// The bytes that are hashed for a coin.
+    fn element((outpoint, coin): (&OutPoint, &Coin)) -> [u8; 69] {
+        let mut bytes = [0; 69];
+        bytes[..32].copy_from_slice(outpoint.txid.as_bytes());
+        bytes[32..36].copy_from_slice(&outpoint.vout.to_le_bytes());
+        bytes[36..44].copy_from_slice(&coin.value.units().to_le_bytes());
+        bytes[44..64].copy_from_slice(coin.pubkey_hash.as_bytes());
+        bytes[64..68].copy_from_slice(&coin.height.to_le_bytes());
+        bytes[68] = u8::from(coin.is_coinbase);
+        bytes
+    }
+
+    /// Combines the checksum with the hash of each coin.
+    fn update<'a>(
+        &mut self,
+        coins: impl Iterator<Item = (&'a OutPoint, &'a Coin)>,
+        combine: fn(U256, U256) -> U256,
+    ) {
+        let hashes = digests(coins.map(Self::element)).map(U256::from_be_bytes);
+        let sum = hashes.fold(U256::from_be_bytes(self.0), combine);
+        self.0 = sum.to_be_bytes();
     }
 
     /// Adds a coin.
     pub fn add(&mut self, outpoint: &OutPoint, coin: &Coin) {
-        let sum = U256::from_be_bytes(self.0).wrapping_add(Self::element(outpoint, coin));
-        self.0 = sum.to_be_bytes();
+        self.update(once((outpoint, coin)), U256::wrapping_add);
     }
 
     /// Removes a coin.
     pub fn remove(&mut self, outpoint: &OutPoint, coin: &Coin) {
-        let rest = U256::from_be_bytes(self.0).wrapping_sub(Self::element(outpoint, coin));
-        self.0 = rest.to_be_bytes();
+        self.update(once((outpoint, coin)), U256::wrapping_sub);
     }
 
     /// Returns the checksum in hexadecimal.
@@ -90,11 +103,15 @@ impl CoinStats {
     /// underflow, as [`CoinStats::remove`] does.
     #[must_use]
     pub fn after(mut self, diff: &UtxoDiff, tip: BlockHash, height: u32) -> Option<Self> {
-        for (outpoint, coin) in diff.created() {
-            self.add(outpoint, coin);
+        self.accumulator.update(diff.created(), U256::wrapping_add);
+        self.accumulator.update(diff.spent(), U256::wrapping_sub);
+        for (_, coin) in diff.created() {
+            self.coins += 1;
+            self.total += coin.value.units();
         }
-        for (outpoint, coin) in diff.spent() {
-            self.remove(outpoint, coin)?;
+        for (_, coin) in diff.spent() {
+            self.coins = self.coins.checked_sub(1)?;
+            self.total = self.total.checked_sub(coin.value.units())?;
         }
         (self.tip, self.height) = (tip, height);
         Some(self)

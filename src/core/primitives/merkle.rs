@@ -1,6 +1,7 @@
 //! Bitcoin's merkle tree over transaction ids.
 
-use super::hash::{MerkleRoot, Txid, sha256d};
+use super::hash::{MerkleRoot, Txid};
+use crate::sha256::digests;
 
 /// Computes the merkle root of `txids`, and whether the list is mutated.
 ///
@@ -13,15 +14,10 @@ pub fn merkle_root(txids: &[Txid]) -> (MerkleRoot, bool) {
     let mut mutated = false;
     while level.len() > 1 {
         mutated |= level.chunks_exact(2).any(|pair| pair[0] == pair[1]);
-        level = level
-            .chunks(2)
-            .map(|pair| {
-                let mut both = [0; 64];
-                both[..32].copy_from_slice(&pair[0]);
-                both[32..].copy_from_slice(pair.last().unwrap_or(&pair[0]));
-                sha256d(&both)
-            })
-            .collect();
+        if !level.len().is_multiple_of(2) {
+            level.extend_from_within(level.len() - 1..);
+        }
+        level = digests(digests(level.as_flattened().chunks(64))).collect();
     }
     let root = level.first().copied().unwrap_or_default();
     (MerkleRoot::from_bytes(root), mutated)

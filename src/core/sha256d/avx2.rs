@@ -1,58 +1,18 @@
 //! SHA-256d kernel for AVX2, hashing eight nonces in parallel.
-//!
-//! AVX2 has no rotate instruction, so each rotation is two shifts and an OR.
 
 use std::arch::x86_64::{
-    __m256i, _mm256_add_epi32, _mm256_and_si256, _mm256_castsi256_ps, _mm256_cmpeq_epi32,
-    _mm256_min_epu32, _mm256_movemask_ps, _mm256_or_si256, _mm256_set1_epi32, _mm256_setr_epi32,
-    _mm256_shuffle_epi8, _mm256_slli_epi32, _mm256_srli_epi32, _mm256_xor_si256,
+    _mm256_castsi256_ps, _mm256_cmpeq_epi32, _mm256_min_epu32, _mm256_movemask_ps,
+    _mm256_setr_epi32, _mm256_shuffle_epi8,
 };
 
 use super::NonceRange;
 use super::kernel::{OnCandidate, ScanFlow};
 use super::prepared::{self as scalar, HASH_BITS, HEADER_BITS, INITIAL, K, PAD, Prepared, Version};
 use super::rounds::{define_scan_batches, eight_times};
-
-type V = __m256i;
+use crate::sha256::avx2::{V, add, big0, big1, ch, maj, small0, small1, splat};
 
 /// Number of nonces hashed in parallel.
 const LANES: u32 = 8;
-
-/// Defines vector functions compiled with this kernel's target features.
-macro_rules! vector_functions {
-    ($($name:ident($($operand:ident),*) = $value:expr;)*) => {$(
-        #[target_feature(enable = "avx2")]
-        #[inline]
-        fn $name($($operand: V),*) -> V {
-            $value
-        }
-    )*};
-}
-
-vector_functions! {
-    add(a, b) = _mm256_add_epi32(a, b);
-    xor(a, b) = _mm256_xor_si256(a, b);
-    big0(x) = xor(xor(rotate::<2, 30>(x), rotate::<13, 19>(x)), rotate::<22, 10>(x));
-    big1(x) = xor(xor(rotate::<6, 26>(x), rotate::<11, 21>(x)), rotate::<25, 7>(x));
-    small0(x) = xor(xor(rotate::<7, 25>(x), rotate::<18, 14>(x)), _mm256_srli_epi32::<3>(x));
-    small1(x) = xor(xor(rotate::<17, 15>(x), rotate::<19, 13>(x)), _mm256_srli_epi32::<10>(x));
-    ch(e, f, g) = xor(g, _mm256_and_si256(e, xor(f, g)));
-    maj(a, b, c) = xor(b, _mm256_and_si256(xor(a, b), xor(b, c)));
-}
-
-/// Rotates each word right by `R` bits. `L` must be 32 − `R`.
-#[target_feature(enable = "avx2")]
-#[inline]
-fn rotate<const R: i32, const L: i32>(x: V) -> V {
-    const { assert!(R + L == 32) };
-    _mm256_or_si256(_mm256_srli_epi32::<R>(x), _mm256_slli_epi32::<L>(x))
-}
-
-#[target_feature(enable = "avx2")]
-#[inline]
-fn splat(word: u32) -> V {
-    _mm256_set1_epi32(word.cast_signed())
-}
 
 /// Reverses the byte order of each word.
 #[target_feature(enable = "avx2")]

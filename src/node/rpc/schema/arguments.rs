@@ -271,7 +271,10 @@ impl<'a> Arguments<'a> {
 
     /// A required hex string, decoded. `failure` prefixes the error message.
     pub(crate) fn required_hex(&self, name: &str, failure: &str) -> Result<Vec<u8>, RpcError> {
-        hex::decode(self.required_text(name)?.trim()).map_err(|error| {
+        let text = self.required_text(name)?.trim();
+        // `hex` is much slower, but its errors name the wrong character.
+        let decoded = data_encoding::HEXLOWER_PERMISSIVE.decode(text.as_bytes());
+        decoded.or_else(|_| hex::decode(text)).map_err(|error| {
             RpcError::new(code::DESERIALIZATION_ERROR, format!("{failure} ({error})"))
         })
     }
