@@ -5,18 +5,16 @@ use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::thread;
-use std::time::Duration;
 
+use quarry_core::os::removal::RemovalWatch;
 use quarry_core::util::input::escape_controls;
 use tokio_util::sync::CancellationToken;
 
 use super::error::FAILURE;
 
-/// With more, a node that is started right after the deletion could download the deleted chain.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
 /// Exits the process if its `lock` file is deleted, moved or replaced before `stop` is cancelled.
-/// The process has that file open, so no other one can get its inode number.
+/// The process has that file open, so no other one can get its inode number. The exit must be
+/// prompt, or a node that is started right after the deletion could download the deleted chain.
 pub(super) fn exit_without(lock: PathBuf, stop: CancellationToken) {
     let Ok(own) = fs::metadata(&lock) else {
         return;
@@ -25,8 +23,8 @@ pub(super) fn exit_without(lock: PathBuf, stop: CancellationToken) {
     let _ = thread::Builder::new()
         .name("directory".into())
         .spawn(move || {
+            let removal = RemovalWatch::new(&lock);
             while !stop.is_cancelled() {
-                thread::sleep(CHECK_INTERVAL);
                 let is_gone = match fs::metadata(&lock) {
                     Ok(found) => (found.dev(), found.ino()) != (own.dev(), own.ino()),
                     Err(error) => error.kind() == io::ErrorKind::NotFound,
@@ -38,6 +36,7 @@ pub(super) fn exit_without(lock: PathBuf, stop: CancellationToken) {
                     // A graceful shutdown would write into the directory of the next node.
                     signal_hook::low_level::exit(FAILURE.into());
                 }
+                removal.wait();
             }
         });
 }

@@ -3,13 +3,15 @@
 //! Single keys can be read only without the terminal's line editing. The process turns that off
 //! while it is the foreground job, and restores it before it is suspended and when it ends.
 
-use std::io::{self, stdin};
+use std::io::{self, Read, stdin};
+use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{Builder, sleep};
 use std::time::Duration;
 
 use quarry_core::os::signals::is_ignored;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::ioctl_fionread;
 use rustix::process::{Signal, getpgrp, getsid, kill_current_process_group};
 use rustix::termios::{
@@ -17,14 +19,16 @@ use rustix::termios::{
 };
 use signal_hook::consts::{SIGCONT, SIGSTOP, SIGTSTP};
 use signal_hook::flag::register_usize;
-use signal_hook::low_level::raise;
+use signal_hook::low_level::{pipe, raise};
 use tokio_util::sync::CancellationToken;
 
 use super::screen::{Screen, is_foreground};
 
-/// Interval between checks for keys and signals. The thread never blocks in a read, because the OS
-/// would suspend the process if the job were then moved to the background.
-const POLL_INTERVAL: Duration = Duration::from_millis(40);
+/// How often a background job checks the terminal. No signal says that it has come to the
+/// foreground.
+const JOB_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// How long input accumulates, so that an escape sequence is read whole.
+const READ_DELAY: Duration = Duration::from_millis(20);
 
 const CTRL_C: u8 = 0x03;
 const CTRL_Z: u8 = 0x1a;
@@ -58,8 +62,8 @@ pub(crate) fn watch(
         });
         let keyboard = Keyboard(Arc::clone(&terminal));
         terminal.follow_job_control()?;
-        terminal.catch_signals()?;
-        let read = move || terminal.read_keys(&stop, pressed);
+        let signals = terminal.catch_signals()?;
+        let read = move || terminal.read_keys(&signals, &stop, pressed);
         Builder::new().name("keys".into()).spawn(read)?;
         Ok(keyboard)
     };
@@ -92,14 +96,38 @@ impl Terminal {
         self.mode.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn catch_signals(&self) -> io::Result<()> {
-        register_usize(SIGCONT, Arc::clone(&self.last_signal), CONTINUE)?;
+    /// Returns a socket that gets a byte for each job control signal.
+    fn catch_signals(&self) -> io::Result<UnixStream> {
+        let (receiver, sender) = UnixStream::pair()?;
+        receiver.set_nonblocking(true)?;
+        let catch = |signal, value| {
+            register_usize(signal, Arc::clone(&self.last_signal), value)?;
+            pipe::register(signal, sender.try_clone()?)
+        };
+        catch(SIGCONT, CONTINUE)?;
         // The session leader's process group has no shell that could continue it, as under `ssh -t`.
         // The OS discards SIGTSTP there, unless it is caught.
         if !is_ignored(SIGTSTP) && getsid(None)? != getpgrp() {
-            register_usize(SIGTSTP, Arc::clone(&self.last_signal), SUSPEND)?;
+            catch(SIGTSTP, SUSPEND)?;
         }
-        Ok(())
+        Ok(receiver)
+    }
+
+    /// Waits for a key or a signal. The thread never blocks in a read, because the OS would suspend
+    /// the process if the job were then moved to the background.
+    fn wait(&self, mut signals: &UnixStream) {
+        let input = stdin();
+        let mut sources = vec![PollFd::new(&signals, PollFlags::IN)];
+        let mut timeout = Timespec::try_from(JOB_CHECK_INTERVAL).ok();
+        if self.mode().reads_keys {
+            sources.push(PollFd::new(&input, PollFlags::IN));
+            timeout = None;
+        }
+        if poll(&mut sources, timeout.as_ref()) != Ok(0) {
+            sleep(READ_DELAY);
+            // The caller finds the signal in `last_signal`.
+            let _ = signals.read(&mut [0; 64]);
+        }
     }
 
     /// Suspends the process if it was asked to, and sets the mode if the job has come to the
@@ -137,9 +165,9 @@ impl Terminal {
         self.screen.without_status(suspend);
     }
 
-    fn read_keys(&self, stop: &CancellationToken, pressed: impl Fn(char)) {
+    fn read_keys(&self, signals: &UnixStream, stop: &CancellationToken, pressed: impl Fn(char)) {
         while !self.mode().has_ended {
-            sleep(POLL_INTERVAL);
+            self.wait(signals);
             match self.follow_job_control() {
                 Ok(true) => {}
                 Ok(false) => continue,

@@ -9,5 +9,6 @@ pub mod interfaces;
 pub mod locks;
 pub mod pod;
 pub mod process;
+pub mod removal;
 pub mod signals;
 pub mod threads;

@@ -114,9 +114,24 @@ impl ActivityWatch {
 
     /// Returns what has happened since the last call.
     pub async fn poll(&mut self, stop: &CancellationToken) -> Vec<Activity> {
-        let mut found = self.peer_changes().await;
+        let mut found = Vec::new();
         block_in_place(|| self.read_events(&mut found, stop));
-        found
+        // Only now, so that a later change of the peers leaves an event for `wait`.
+        [self.peer_changes().await, found].concat()
+    }
+
+    /// Waits until [`Self::poll`] may find something.
+    pub async fn wait(&mut self) {
+        let Some((reader, payments)) = &mut self.events else {
+            return std::future::pending().await;
+        };
+        let mut later_payments = payments.resubscribe();
+        if payments.is_empty() {
+            tokio::select! {
+                () = reader.readable() => {}
+                _ = later_payments.recv() => {}
+            }
+        }
     }
 
     async fn peer_changes(&mut self) -> Vec<Activity> {

@@ -14,8 +14,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cli::term::screen::Screen;
 
-/// Events are read this often, because unread blocks occupy memory.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long events accumulate before they are read. Unread blocks occupy memory.
+const READ_DELAY: Duration = Duration::from_millis(200);
 /// The least time between two outputs, which lets a burst accumulate.
 const PAUSE: Duration = Duration::from_secs(2);
 /// More activities of one topic in one output become a summary.
@@ -29,14 +29,14 @@ pub(super) async fn print(
     stop: &CancellationToken,
 ) {
     let (mut waiting, mut next_output) = (Vec::new(), Instant::now());
-    while stop
-        .run_until_cancelled(sleep(POLL_INTERVAL))
-        .await
-        .is_some()
-    {
+    while stop.run_until_cancelled(sleep(READ_DELAY)).await.is_some() {
         waiting.extend(watch.poll(stop).await);
         lost_rewards.set(watch.lost_rewards());
-        if waiting.is_empty() || Instant::now() < next_output || stop.is_cancelled() {
+        if waiting.is_empty() {
+            stop.run_until_cancelled(watch.wait()).await;
+            continue;
+        }
+        if Instant::now() < next_output || stop.is_cancelled() {
             continue;
         }
         for (topic, line) in describe(&std::mem::take(&mut waiting)) {

@@ -1,0 +1,79 @@
+//! Waits for the removal of a file.
+
+use std::os::fd::OwnedFd;
+use std::path::Path;
+use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+/// Length of a wait without inotify.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Longest wait with inotify, which misses a changed symbolic link and the changes that other
+/// machines make.
+const MAX_WAIT: Duration = Duration::from_secs(2);
+
+/// Watches a file and the directories above it.
+pub struct RemovalWatch(Option<OwnedFd>);
+
+impl RemovalWatch {
+    /// Uses inotify if it is available, and a timer otherwise.
+    pub fn new(file: &Path) -> Self {
+        Self(inotify(file))
+    }
+
+    /// Waits until the file may have been deleted or moved. The caller must check whether it was.
+    pub fn wait(&self) {
+        let Some(events) = &self.0 else {
+            return std::thread::sleep(POLL_INTERVAL);
+        };
+        let timeout = Timespec::try_from(MAX_WAIT).ok();
+        let _ = poll(&mut [PollFd::new(events, PollFlags::IN)], timeout.as_ref());
+        let _ = rustix::io::read(events, &mut [0; 1024]);
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn inotify(file: &Path) -> Option<OwnedFd> {
+    use rustix::fs::inotify::{CreateFlags, WatchFlags, add_watch, init};
+    let file = file.canonicalize().ok()?;
+    let events = init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok()?;
+    // The removal of an open file shows only in its link count.
+    add_watch(&events, &file, WatchFlags::ATTRIB | WatchFlags::MOVE_SELF).ok()?;
+    for directory in file.ancestors().skip(1) {
+        // A directory that we may not read is left to the timeout.
+        let _ = add_watch(&events, directory, WatchFlags::MOVE_SELF);
+    }
+    Some(events)
+}
+
+#[cfg(not(target_os = "linux"))]
+const fn inotify(_: &Path) -> Option<OwnedFd> {
+    None
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::fs::{self, File};
+
+    use super::*;
+
+    #[test]
+    fn only_a_removal_or_a_move_is_an_event() {
+        let changes: [fn(&Path) -> std::io::Result<()>; 3] = [
+            |top| fs::remove_file(top.join("a/b/lock")),
+            |top| fs::rename(top.join("a/b/lock"), top.join("a/b/other")),
+            |top| fs::rename(top.join("a"), top.join("other")),
+        ];
+        for change in changes {
+            let top = tempfile::tempdir().unwrap();
+            fs::create_dir_all(top.path().join("a/b")).unwrap();
+            let _open = File::create(top.path().join("a/b/lock")).unwrap();
+            let events = inotify(&top.path().join("a/b/lock")).unwrap();
+            let has_event = || rustix::io::read(&events, &mut [0; 1024]).is_ok();
+            fs::write(top.path().join("a/b/neighbor"), "text").unwrap();
+            assert!(!has_event());
+            change(top.path()).unwrap();
+            assert!(has_event());
+        }
+    }
+}
