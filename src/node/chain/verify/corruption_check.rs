@@ -29,6 +29,8 @@ struct CrossCheck<'s> {
     disconnected: &'s [BlockHash],
     bytes: usize,
     entries: usize,
+    /// The block that created the previous coin, already compared with its header.
+    source: Option<(BlockHash, Block)>,
 }
 
 /// Checks whether local corruption explains why block `bad` violated `rule`, after the blocks in
@@ -47,17 +49,8 @@ pub(crate) fn check_local_corruption(
     let block = match new_block.filter(|block| block.hash() == *bad) {
         Some(block) => block,
         None => {
-            stored = store.body(bad)?;
-            match &stored {
-                Some(block) if body_matches_header(block, bad) => block,
-                _ => {
-                    return Err(corrupt(
-                        "bodies",
-                        bad,
-                        "the body is not the one that its header commits to",
-                    ));
-                }
-            }
+            stored = matching_header(store.body(bad)?, bad)?;
+            &stored
         }
     };
     let mut cross_check = CrossCheck {
@@ -66,17 +59,20 @@ pub(crate) fn check_local_corruption(
         disconnected,
         bytes: MAX_READ_BYTES,
         entries: MAX_HISTORY_ENTRIES,
+        source: None,
     };
     let own: HashSet<_> = block.transactions.iter().map(|tx| tx.txid()).collect();
     let spenders = block.transactions.iter().skip(1);
     let inputs = spenders.flat_map(|tx| &tx.inputs);
-    // Check the coin named in the error first, while the whole budget is available.
-    let named = match rule {
-        RuleError::MissingCoin { outpoint } => Some(*outpoint),
-        _ => None,
+    let mut outpoints: Vec<_> = match rule {
+        // No other coin can explain this error.
+        RuleError::MissingCoin { outpoint } => vec![*outpoint],
+        _ => inputs.map(|input| input.previous_output).collect(),
     };
-    let others = inputs.map(|input| input.previous_output);
-    for outpoint in named.into_iter().chain(others) {
+    // Each block is then read once for all its coins. The check reports a failed lookup.
+    let source = |outpoint: &OutPoint| Some(store.transaction(&outpoint.txid).ok()??.block);
+    outpoints.sort_by_cached_key(source);
+    for outpoint in outpoints {
         if cross_check.is_exhausted() {
             break;
         }
@@ -147,14 +143,11 @@ impl CrossCheck<'_> {
         else {
             return Err(corrupt("headers", location.block, "the header is missing"));
         };
-        let block = self.body(&location.block)?;
-        if !body_matches_header(&block, &location.block) {
-            return Err(corrupt(
-                "bodies",
-                location.block,
-                "the body is not the one that its header commits to",
-            ));
-        }
+        let block = match self.source.take() {
+            Some((hash, block)) if hash == location.block => block,
+            _ => matching_header(Some(self.body(&location.block)?), &location.block)?,
+        };
+        let (_, block) = self.source.insert((location.block, block));
         let created = block
             .transactions
             .get(location.index as usize)
@@ -223,6 +216,13 @@ impl CrossCheck<'_> {
             ))
         }
     }
+}
+
+/// Returns a stored body, unless it is missing or is not that of the header `hash`.
+fn matching_header(body: Option<Block>, hash: &BlockHash) -> Result<Block, StorageError> {
+    let reason = "the body is not the one that its header commits to";
+    body.filter(|block| body_matches_header(block, hash))
+        .ok_or_else(|| corrupt("bodies", hash, reason))
 }
 
 fn corrupt(column: &'static str, key: impl ToString, reason: &str) -> StorageError {
