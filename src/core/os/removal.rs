@@ -8,8 +8,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// Length of a wait without inotify.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Longest wait with inotify, which misses a changed symbolic link and the changes that other
-/// machines make.
+/// Longest wait with inotify, which misses the changes that other machines make.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// Watches a file and the directories above it.
@@ -35,13 +34,15 @@ impl RemovalWatch {
 #[cfg(target_os = "linux")]
 fn inotify(file: &Path) -> Option<OwnedFd> {
     use rustix::fs::inotify::{CreateFlags, WatchFlags, add_watch, init};
-    let file = file.canonicalize().ok()?;
+    let target = file.canonicalize().ok()?;
     let events = init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok()?;
     // The removal of an open file shows only in its link count.
-    add_watch(&events, &file, WatchFlags::ATTRIB | WatchFlags::MOVE_SELF).ok()?;
-    for directory in file.ancestors().skip(1) {
+    add_watch(&events, &target, WatchFlags::ATTRIB | WatchFlags::MOVE_SELF).ok()?;
+    let flags = WatchFlags::MOVE_SELF | WatchFlags::DELETE_SELF | WatchFlags::DONT_FOLLOW;
+    // The path as it was given may contain symbolic links.
+    for directory in target.ancestors().skip(1).chain(file.ancestors().skip(1)) {
         // A directory that we may not read is left to the timeout.
-        let _ = add_watch(&events, directory, WatchFlags::MOVE_SELF);
+        let _ = add_watch(&events, directory, flags);
     }
     Some(events)
 }
@@ -59,7 +60,8 @@ mod tests {
 
     #[test]
     fn only_a_removal_or_a_move_is_an_event() {
-        let changes: [fn(&Path) -> std::io::Result<()>; 3] = [
+        let changes: [fn(&Path) -> std::io::Result<()>; 4] = [
+            |top| fs::remove_file(top.join("link")),
             |top| fs::remove_file(top.join("a/b/lock")),
             |top| fs::rename(top.join("a/b/lock"), top.join("a/b/other")),
             |top| fs::rename(top.join("a"), top.join("other")),
@@ -68,7 +70,8 @@ mod tests {
             let top = tempfile::tempdir().unwrap();
             fs::create_dir_all(top.path().join("a/b")).unwrap();
             let _open = File::create(top.path().join("a/b/lock")).unwrap();
-            let events = inotify(&top.path().join("a/b/lock")).unwrap();
+            std::os::unix::fs::symlink("a", top.path().join("link")).unwrap();
+            let events = inotify(&top.path().join("link/b/lock")).unwrap();
             let has_event = || rustix::io::read(&events, &mut [0; 1024]).is_ok();
             fs::write(top.path().join("a/b/neighbor"), "text").unwrap();
             assert!(!has_event());

@@ -272,7 +272,7 @@ impl<'a> Arguments<'a> {
     /// A required hex string, decoded. `failure` prefixes the error message.
     pub(crate) fn required_hex(&self, name: &str, failure: &str) -> Result<Vec<u8>, RpcError> {
         let text = self.required_text(name)?.trim();
-        // `hex` is much slower, but its errors name the wrong character.
+        // `hex` is much slower, but its errors name the invalid character.
         let decoded = data_encoding::HEXLOWER_PERMISSIVE.decode(text.as_bytes());
         decoded.or_else(|_| hex::decode(text)).map_err(|error| {
             RpcError::new(code::DESERIALIZATION_ERROR, format!("{failure} ({error})"))
