@@ -8,7 +8,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// Length of a wait without inotify.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Longest wait with inotify, which misses the changes that other machines make.
+/// Longest wait with inotify, which misses the changes that other machines make, and those to a
+/// symbolic link in the target of another one.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// Watches a file and the directories above it.

@@ -5,7 +5,7 @@
 //! network. So the data used for validation is first compared with an independent copy: the body
 //! with its header, and each coin with the transaction that created it.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use quarry_core::consensus::RuleError;
 use quarry_core::primitives::{Block, BlockHash, Coin, Encode, OutPoint, coins_of};
@@ -69,9 +69,14 @@ pub(crate) fn check_local_corruption(
         RuleError::MissingCoin { outpoint } => vec![*outpoint],
         _ => inputs.map(|input| input.previous_output).collect(),
     };
-    // Each block is then read once for all its coins. The check reports a failed lookup.
-    let source = |outpoint: &OutPoint| Some(store.transaction(&outpoint.txid).ok()??.block);
-    outpoints.sort_by_cached_key(source);
+    // Group the coins by source block, in the order of the inputs, so that each block is read once.
+    // The check reports a failed lookup.
+    let mut groups = HashMap::new();
+    outpoints.sort_by_cached_key(|outpoint| {
+        let (source, next) = (store.transaction(&outpoint.txid), groups.len());
+        let source = source.ok().flatten().map(|location| location.block);
+        *groups.entry(source).or_insert(next)
+    });
     for outpoint in outpoints {
         if cross_check.is_exhausted() {
             break;
