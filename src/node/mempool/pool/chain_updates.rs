@@ -27,8 +27,10 @@ impl Pool {
         if self.graph.is_empty() && self.fee_deltas.is_empty() && self.dropped.is_empty() {
             return;
         }
-        // If few transactions can be expected to stay, it is faster to index those again.
-        let confirms_most = 3 * block.txids().len() > 2 * self.graph.len();
+        // If little stays, it is faster to index that again.
+        let confirmed = block.txids().iter().filter_map(|it| self.graph.get(it));
+        let confirmed_size: u64 = confirmed.map(|entry| entry.own.size).sum();
+        let confirms_most = 3 * confirmed_size > 2 * self.graph.total().size;
         if confirms_most {
             self.graph.clear_ordered_indexes();
         }
