@@ -63,10 +63,15 @@ impl ErasedRewards {
     /// Whether `txid` is an erased reward, or descends from one.
     pub(super) fn contains(&mut self, reader: &ChainReader, txid: &Txid) -> bool {
         let rollbacks = reader.rollback_count();
-        if self.searched_at.replace(rollbacks) != Some(rollbacks) {
+        // Evidence from an earlier search holds for as long as its reward stays out of the chain.
+        if !self.is_proven(reader, txid) && self.searched_at.replace(rollbacks) != Some(rollbacks) {
             // Blocks that cannot be read are no evidence.
             self.rewards = search(reader).unwrap_or_default();
         }
+        self.is_proven(reader, txid)
+    }
+
+    fn is_proven(&self, reader: &ChainReader, txid: &Txid) -> bool {
         let reward = self.rewards.get(txid);
         reward.is_some_and(|reward| matches!(reader.transaction(reward), Ok(None)))
     }
