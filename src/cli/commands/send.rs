@@ -306,10 +306,17 @@ fn wait<'a>(
         ));
     }
     let (bar, mut is_reachable) = (progress::count("confirmation(s)"), true);
-    let (mut was_unknown, mut conditions) = (false, Vec::new());
+    let (mut was_unknown, mut was_forgotten, mut conditions) = (false, false, Vec::new());
     while !interrupts.is_pending() {
         let txid = receipt.txid;
         match look_up(&wallet, txid) {
+            Ok(Finding::Forgotten) if wallet.has_peer() || wallet.is_cut_off() => {
+                if !std::mem::replace(&mut was_forgotten, true) {
+                    let note = "note: a reset or a restore has removed the payment; waiting, \
+                                because a peer may bring it back";
+                    bar.suspend(|| out.note(note));
+                }
+            }
             Ok(Finding::Forgotten) => {
                 return Err(CliError::Failure(format!(
                     "the wallet no longer has the payment {txid}, as after a reset or a restore"

@@ -1,6 +1,5 @@
 //! The wallets' part of a snapshot. A snapshot keeps its copies in a data directory's layout.
 
-use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use quarry_core::consensus::ChainSpec;
@@ -39,8 +38,8 @@ pub(super) fn save(data_dir: &Path, snapshot: &Path) -> Result<()> {
 
 /// Whether a restore keeps the later payment IDs. On regtest, it is the fixture of a test, which may
 /// restore several nodes and use the IDs again.
-fn keeps_ids(wallet: &Wallet, spec: &ChainSpec, has_had_peers: bool) -> bool {
-    *spec != ChainSpec::regtest() && wallet.must_keep_ids(spec.chain_id(), has_had_peers)
+fn keeps_ids(wallet: &Wallet, spec: &ChainSpec, lone_node: Option<u64>) -> bool {
+    *spec != ChainSpec::regtest() && wallet.must_keep_ids(spec.chain_id(), lone_node)
 }
 
 /// Checks that every wallet opens. Returns the warnings about the payment IDs that the snapshot lacks.
@@ -48,21 +47,24 @@ pub(super) fn check(
     data_dir: &Path,
     snapshot: &Path,
     spec: &ChainSpec,
-    has_had_peers: bool,
+    lone_node: Option<u64>,
 ) -> Result<Vec<String>> {
-    let mut saved = HashMap::new();
-    for file in wallet_files(snapshot)? {
-        saved.insert(file.clone(), Wallet::open(snapshot.join(file))?);
+    // An open wallet holds a file descriptor, so they are opened in turn.
+    let saved_files = wallet_files(snapshot)?;
+    for file in &saved_files {
+        Wallet::open(snapshot.join(file))?;
     }
     let mut warnings = Vec::new();
     for file in wallet_files(data_dir)? {
         let wallet = Wallet::open(data_dir.join(&file))?;
-        let (verb, consequence) = if keeps_ids(&wallet, spec, has_had_peers) {
+        let (verb, consequence) = if keeps_ids(&wallet, spec, lone_node) {
             ("keeps", "because a peer may bring the payments back")
         } else {
             ("drops", "so a repeated order pays again")
         };
-        if let ids @ 1.. = wallet.count_ids_since(spec.chain_id(), saved.get(&file)) {
+        let saved = saved_files.contains(&file).then(|| snapshot.join(&file));
+        let saved = saved.map(Wallet::open).transpose()?;
+        if let ids @ 1.. = wallet.count_ids_since(spec.chain_id(), saved.as_ref()) {
             let (file, ids) = (file.display(), count(ids, "payment ID"));
             warnings.push(format!(
                 "{file} {verb} {ids} that the snapshot lacks, {consequence}"
@@ -78,7 +80,7 @@ pub(super) fn roll_back(
     data_dir: &Path,
     snapshot: &Path,
     spec: &ChainSpec,
-    has_had_peers: bool,
+    lone_node: Option<u64>,
 ) -> Result<()> {
     let saved_files = wallet_files(snapshot)?;
     for file in saved_files
@@ -101,7 +103,7 @@ pub(super) fn roll_back(
                 copy.display()
             );
         }
-        let keeps_ids = keeps_ids(&wallet, spec, has_had_peers);
+        let keeps_ids = keeps_ids(&wallet, spec, lone_node);
         wallet.roll_back(&spec.chain_id(), saved.as_ref(), keeps_ids)?;
     }
     Ok(())
@@ -119,7 +121,7 @@ mod tests {
         let saved = Wallet::create(&path, None).expect("writable directory");
         save(&data_dir, &snapshot).expect("writable directory");
         std::fs::remove_file(&path).expect("the file exists");
-        roll_back(&data_dir, &snapshot, &ChainSpec::regtest(), false).expect("valid snapshot");
+        roll_back(&data_dir, &snapshot, &ChainSpec::regtest(), None).expect("valid snapshot");
         let restored = Wallet::open(&path).expect("the wallet is back");
         assert_eq!(restored.fingerprint(), saved.fingerprint());
     }

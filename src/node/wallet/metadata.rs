@@ -162,10 +162,10 @@ impl Wallet {
     }
 
     /// Whether another node may have a payment with an idempotency key on `chain`, and so may bring it
-    /// back. `has_had_peers` is what the wallet's present node knows.
-    pub(crate) fn must_keep_ids(&self, chain: ChainId, has_had_peers: bool) -> bool {
+    /// back. `lone_node` identifies the wallet's present node, if that has never had a peer.
+    pub(crate) fn must_keep_ids(&self, chain: ChainId, lone_node: Option<u64>) -> bool {
         let mut keys = self.journal.ids().iter();
-        has_had_peers || keys.any(|key| key.chain == chain && key.had_peers)
+        lone_node.is_none() || keys.any(|key| key.chain == chain && key.lone_node != lone_node)
     }
 
     /// Counts the idempotency keys of a chain that the backup `saved` lacks.
@@ -205,6 +205,11 @@ impl Wallet {
             history.replace(lock, kept.chain(lines))?;
             journal.replace_chain(lock, *chain, saved, keeps_ids)
         })?;
+        // The file may not be replaceable, as when a container mounts it by itself.
+        let has_locks = |it: &Self| it.locked_coins(chain).next().is_some();
+        if !has_locks(self) && !saved.is_some_and(has_locks) {
+            return Ok(());
+        }
         self.modify(|file, _| {
             let locked = saved.iter().flat_map(|saved| &saved.file.locked_coins);
             file.locked_coins.retain(|locked| locked.chain != *chain);

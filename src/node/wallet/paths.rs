@@ -52,7 +52,9 @@ pub fn meant_name<'a>(data_dir: &Path, typed: &'a str) -> &'a str {
     let exists = |name: &&str| wallet_file(data_dir, name).is_ok_and(|path| path.exists());
     let trimmed = input::trim(typed);
     let with_blanks = Some(input::secret(typed)).filter(|name| *name != trimmed);
-    with_blanks.filter(exists).unwrap_or(trimmed)
+    // Blanks alone must not select the default wallet.
+    let is_meant = |name: &&str| trimmed.is_empty() || exists(name);
+    with_blanks.filter(is_meant).unwrap_or(trimmed)
 }
 
 /// Returns the directory of the named wallets.
@@ -104,6 +106,12 @@ pub(crate) fn files_of_wallet(path: &Path) -> Vec<PathBuf> {
 mod tests {
     use super::*;
     use crate::wallet::name_of_file;
+
+    #[test]
+    fn blanks_do_not_name_the_default_wallet() {
+        let meant = ["\r\n", " ", "shop "].map(|typed| meant_name(Path::new("/data"), typed));
+        assert_eq!(meant, ["", " ", "shop"]);
+    }
 
     #[test]
     fn wallet_names_cannot_escape_wallets_dir() {

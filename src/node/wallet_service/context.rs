@@ -18,6 +18,9 @@ pub(crate) trait Peers: Send + Sync {
     /// Whether the node has ever had a peer on this network.
     fn has_had_any(&self) -> bool;
 
+    /// Identifies the node's network directory, if the node has never had a peer.
+    fn lone_node(&self) -> Option<u64>;
+
     /// Whether the node is about to get blocks that may change what has become of a payment.
     fn is_chain_partial(&self) -> bool;
 

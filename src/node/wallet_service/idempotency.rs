@@ -101,7 +101,7 @@ impl KeyedRequest {
             txid: signed.txid,
             fee: signed.fee,
             change: signed.change.unwrap_or(Amount::ZERO),
-            had_peers: context.peers.has_had_any(),
+            lone_node: context.peers.lone_node(),
         }
     }
 }

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::os::files::create_private_dir_all;
+use quarry_core::os::files::{create_private_dir_all, identity};
 use quarry_core::util::log;
 
 use super::DataDir;
@@ -22,12 +22,10 @@ impl DataDir {
     /// forget them, with their IDs.
     #[doc(hidden)]
     pub fn reset_keeps_ids(&self, spec: &ChainSpec) -> io::Result<bool> {
-        let chain = spec.chain_id();
-        Ok(may_have_had_peers(self.network(spec).path())
-            || self
-                .wallets()?
-                .flatten()
-                .any(|it| it.must_keep_ids(chain, false)))
+        let (chain, network) = (spec.chain_id(), self.network(spec));
+        let lone_node = identity(network.path()).filter(|_| !may_have_had_peers(network.path()));
+        let mut wallets = self.wallets()?.flatten();
+        Ok(lone_node.is_none() || wallets.any(|it| it.must_keep_ids(chain, lone_node)))
     }
 
     /// Opens one wallet after the other.

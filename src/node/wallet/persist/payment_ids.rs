@@ -6,8 +6,6 @@ use quarry_core::primitives::{Amount, ChainId, Txid};
 use quarry_core::util::input::trim;
 use serde::{Deserialize, Serialize};
 
-use super::format::is_false;
-
 /// An idempotency key, with the request that first used it and that request's receipt.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PaymentId {
@@ -18,9 +16,10 @@ pub(crate) struct PaymentId {
     pub(crate) txid: Txid,
     pub(crate) fee: Amount,
     pub(crate) change: Amount,
-    /// Whether the paying node had ever had a peer. A node to which the wallet moves cannot know that.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub(crate) had_peers: bool,
+    /// Identifies the network directory of the paying node, if that node had never had a peer. Only
+    /// that node can later tell that no other has the payment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lone_node: Option<u64>,
 }
 
 /// The keys of all chains.
@@ -89,7 +88,7 @@ mod tests {
                 txid: Txid::from_bytes([number; 32]),
                 fee: Amount::ZERO,
                 change: Amount::ZERO,
-                had_peers: false,
+                lone_node: None,
             });
         }
         let found =
