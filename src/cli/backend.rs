@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
-use super::occupant::{self, name_and_flag, other_node_hint};
+use super::occupant::{name_and_flag, other_node_hint};
 
 /// With more, a response with the largest blocks could exceed the limit of the RPC server.
 const BLOCKS_PER_REQUEST: usize = 24;
@@ -218,7 +218,7 @@ pub(crate) fn find_node(context: &Context, advice: &str) -> CliResult<Client> {
             Some(Occupant::Node(pid)) => (format!("the node (process {pid})"), "stopping"),
             Some(_) => (format!("the process in {dir}"), "a command, or starting"),
             None => {
-                let hint = occupant::hint(context).map_or(advice.into(), |it| format!("; {it}"));
+                let hint = other_node_hint(context).map_or(advice.into(), |it| format!("; {it}"));
                 let text = format!("no node is running for network '{name}' in {dir}{hint}");
                 return CliError::Failure(reason + &text);
             }

@@ -293,8 +293,11 @@ pub(crate) fn datadir_and_settings(
     };
     let read = |path: &Path| match NodeSettings::read(path) {
         Err(error) if global.skips_invalid_settings && path.is_file() => {
+            let Some(valid) = NodeSettings::read_valid_lines(path) else {
+                return Err(error).or_fail();
+            };
             Output::new(global.json).warn(&error.to_string());
-            Ok(NodeSettings::read_valid_lines(path))
+            Ok(valid)
         }
         read => read.or_fail(),
     };

@@ -22,17 +22,13 @@ pub(crate) fn require_stopped(network: &NetworkDir, stop: &str) -> CliResult {
     }
 }
 
-/// Says what runs in place of a node of the selected network, and how to address it.
-pub(crate) fn hint(context: &Context) -> Option<String> {
-    lab_hint(&context.selected).or_else(|| other_network_hint(context))
-}
-
-/// Prints the [`hint`], if there is one.
+/// Prints what runs in place of a node of the selected network, and how to address it.
 pub(crate) fn note_hint(context: &Context) {
-    hint(context).inspect(|hint| context.out.note(format_args!("note: {hint}")));
+    let hint = lab_hint(&context.selected).or_else(|| other_network_hint(context));
+    hint.inspect(|hint| context.out.note(format_args!("note: {hint}")));
 }
 
-/// Like [`hint`], but only for a node that could have run the user's command.
+/// Says how to address a running node that could have run the user's command.
 pub(crate) fn other_node_hint(context: &Context) -> Option<String> {
     let matches = |spec: ChainSpec| context.settings.chain.is_none() || spec == context.spec;
     let mut members = NODES.map(|number| context.lab().node_dir(number));

@@ -51,6 +51,17 @@ fn logs_follows_a_detached_node_until_it_is_down() {
 }
 
 #[test]
+fn node_that_has_never_had_a_peer_logs_why() {
+    let datadir = regtest();
+    run(&datadir, UP).ok();
+    wait_until("the log has the cause", || {
+        let log = run(&datadir, "logs").ok();
+        log.contains("no peers are connected: mDNS is off")
+    });
+    run(&datadir, "down").ok();
+}
+
+#[test]
 fn wallet_is_right_after_a_reset_and_after_a_peer_has_brought_the_chain_back() {
     let (datadir, other) = (regtest(), regtest());
     let order = format!("send --to {NOBODY} --amount 7 --id 1");
@@ -163,6 +174,9 @@ fn typo_in_the_settings_does_not_put_the_node_out_of_reach() {
     };
     settings("");
     let mut node = datadir.up(&[]);
+    // Without this line, `down` would look at another network and report success.
+    fs::write(datadir.file("quarry.toml"), "chain = regtest\n").unwrap();
+    run(&datadir, "down").fails(1, &["line 1"]);
     settings("peer=127.0.0.1:19000");
     run(&datadir, "status").fails(1, &["line 1", "text needs quotes"]);
     assert!(run(&datadir, "doctor").stdout.contains("running (process"));
@@ -332,6 +346,41 @@ fn regtest_fixture_with_a_peer_uses_its_ids_again() {
     assert!(restored.stderr.contains("drops 1 payment ID"));
     run(&datadir, &order).ok();
     assert_eq!(datadir.balance(NOBODY), "7");
+}
+
+/// The first node may have met peers after it paid, which the second cannot know.
+#[test]
+fn reset_keeps_the_ids_of_a_wallet_from_another_data_directory() {
+    let (first, second) = (regtest(), regtest());
+    let order = format!("send --to {NOBODY} --amount 7 --id 1");
+    for line in ["mine 101", &order] {
+        run(&first, line).ok();
+    }
+    for file in ["wallet.json", "wallet.json.sent"] {
+        fs::copy(first.file(file), second.file(file)).unwrap();
+    }
+    run(&second, "mine 1").ok();
+    assert_eq!(second.json(&["reset", "--yes"])["ids_kept"], true);
+    assert_eq!(first.json(&["reset", "--yes"])["ids_kept"], false);
+}
+
+#[test]
+fn wait_outlasts_a_restore_whose_payment_a_peer_brings_back() {
+    let (datadir, other) = (regtest(), regtest());
+    run(&datadir, "mine 101").ok();
+    run(&datadir, "snapshot save clean").ok();
+    let peer = other.up(&[]);
+    let _node = datadir.up(&["--peer", peer.summary["p2p"].as_str().unwrap()]);
+    run(&other, "rpc waitforblockheight 101").ok();
+    std::thread::scope(|scope| {
+        let send = scope.spawn(|| run(&datadir, &format!("send --to {NOBODY} --amount 7 --wait")));
+        wait_until("the peer has the payment", || {
+            other.json(&["rpc", "getrawmempool"]) != json!([])
+        });
+        run(&datadir, "snapshot restore clean").ok();
+        run(&other, "mine 1").ok();
+        assert!(send.join().unwrap().ok().starts_with("Success!"));
+    });
 }
 
 #[test]

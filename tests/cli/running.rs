@@ -197,6 +197,13 @@ fn omitted_chain_flag_points_to_the_running_node() {
         run.fails(1, &["'regtest' is running here", "with --chain regtest"]);
     }
     assert!(!datadir.file("dev").exists());
+    let advises_up = |words: &[&str]| {
+        let report = datadir.json(words);
+        let mut findings = report["findings"].as_array().unwrap().iter();
+        findings.any(|it| it["mend"].as_str().is_some_and(|fix| fix.ends_with(" up")))
+    };
+    assert!(!advises_up(&["doctor"]));
+    assert!(advises_up(&["--chain", "dev", "doctor"]));
     // An explicit --chain does create the other chain.
     datadir.run(&["--chain", "dev", "mine", "1"]).ok();
 }

@@ -18,9 +18,9 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let datadir = datadir_of(global)?;
     let config = global.config.clone();
     let file = config.unwrap_or_else(|| datadir.settings_file());
-    let settings =
-        NodeSettings::read(&file).unwrap_or_else(|_| NodeSettings::read_valid_lines(&file));
-    let choice = selected_chain(global).or(settings.chain);
+    let settings = NodeSettings::read(&file).ok();
+    let settings = settings.or_else(|| NodeSettings::read_valid_lines(&file));
+    let choice = selected_chain(global).or(settings.and_then(|it| it.chain));
     let chosen = selection_flags(global);
     let wallet = global
         .wallet
@@ -41,9 +41,11 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let other = || network_hint(&datadir, None).filter(|_| !report.is_used);
     if let Some(hint) = lab_hint(&datadir).or_else(other) {
         report.facts.push(("Elsewhere", hint));
-        // The user has hardly meant to start a second node.
-        let up = Some(quarry_command(&datadir, &chosen, "up"));
-        report.findings.retain(|finding| finding.mend != up);
+        // A user who has named no network has hardly meant to start a second one.
+        if choice.is_none() {
+            let up = Some(quarry_command(&datadir, &chosen, "up"));
+            report.findings.retain(|finding| finding.mend != up);
+        }
     }
     let verify = quarry_command(&datadir, &chosen, "verify-chain --full");
     out.show(

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
@@ -37,7 +38,7 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
     let mut log = Log::new(File::open(path).or_fail_to(&what)?);
     loop {
         let is_last = !follow || !is_running();
-        let text = log.new_lines().or_fail_to(&what)?;
+        let text = log.follow(path).or_fail_to(&what)?;
         let skipped = tail
             .take()
             .map_or(0, |tail| text.lines().count().saturating_sub(tail));
@@ -52,7 +53,6 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
             return Ok(());
         }
         sleep(POLL_INTERVAL);
-        log.file = File::open(path).unwrap_or(log.file);
     }
 }
 
@@ -71,6 +71,19 @@ impl Log {
             last: String::new(),
             offset: 0,
         }
+    }
+
+    /// Returns the new lines. After a rotation, they are the old file's last and the new file's first.
+    fn follow(&mut self, path: &Path) -> io::Result<String> {
+        let current = File::open(path);
+        let mut text = self.new_lines()?;
+        if let Ok(current) = current
+            && current.metadata()?.ino() != self.file.metadata()?.ino()
+        {
+            (self.file, self.offset) = (current, 0);
+            text += &self.new_lines()?;
+        }
+        Ok(text)
     }
 
     fn new_lines(&mut self) -> io::Result<String> {
@@ -97,6 +110,20 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rotation_loses_no_line() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node.log");
+        std::fs::write(&path, "one\n").unwrap();
+        let mut log = Log::new(File::open(&path).unwrap());
+        assert_eq!(log.follow(&path).unwrap(), "one\n");
+        std::fs::write(&path, "one\ntwo\n").unwrap();
+        std::fs::rename(&path, dir.path().join("node.log.1")).unwrap();
+        std::fs::write(&path, "three\nfour\n").unwrap();
+        assert_eq!(log.follow(&path).unwrap(), "two\nthree\nfour\n");
+        assert_eq!(log.follow(&path).unwrap(), "");
+    }
 
     #[test]
     fn each_whole_line_is_read_once_although_the_log_is_shortened() {

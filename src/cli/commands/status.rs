@@ -204,10 +204,10 @@ fn format_text(context: &Context, status: &Status) -> String {
                     .clone()
                     .map(|text| ("Invitation", text + limit)),
             );
-            let cause = node
-                .why_no_peers
-                .as_ref()
-                .filter(|_| node.conditions.is_empty());
+            let conditions = node.conditions.iter().map(Condition::to_string);
+            let mut shown = conditions.chain(node.warnings.iter().cloned());
+            let cause = node.why_no_peers.as_ref();
+            let cause = cause.filter(|cause| !shown.any(|it| it.contains(cause.as_str())));
             rows.push((
                 "Peers",
                 cause.map_or_else(|| node.peers.to_string(), |it| format!("0 ({it})")),
@@ -235,14 +235,24 @@ fn format_text(context: &Context, status: &Status) -> String {
     let progress = syncing.map_or(String::new(), |it| format!("; {it}"));
     rows.push(("Height", format!("{}{progress}", status.height)));
     rows.push(("Tip", format!("{}, {age}", status.tip)));
-    let conditions = status.node.iter().flat_map(|node| &node.conditions);
-    let indent = format!("\n{:13}", "");
-    rows.extend(conditions.map(|it| ("Condition", it.lines().replace('\n', &indent))));
+    if let Some(node) = &status.node {
+        rows.extend(condition_rows(&node.conditions, &node.warnings));
+    }
     let lines: Vec<_> = rows
         .iter()
         .map(|(name, value)| format!("{name:<12} {value}"))
         .collect();
     lines.join("\n")
+}
+
+/// The conditions include the warnings, but releases up to db77eff have only warnings.
+fn condition_rows(conditions: &[Condition], warnings: &[String]) -> Vec<(&'static str, String)> {
+    if conditions.is_empty() {
+        return warnings.iter().map(|it| ("Warning", it.clone())).collect();
+    }
+    let indent = format!("\n{:13}", "");
+    let row = |it: &Condition| ("Condition", it.lines().replace('\n', &indent));
+    conditions.iter().map(row).collect()
 }
 
 /// Describes the CPU miner and the automatic blocks.
@@ -282,6 +292,17 @@ fn miner(miner: &GetMiningStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn warnings_are_shown_only_for_a_node_without_conditions() {
+        let warnings = ["the clock is wrong".to_owned()];
+        let condition = json!({"name": "wrong_clock", "cause": warnings[0], "remedy": "set it"});
+        let conditions = [serde_json::from_value(condition).unwrap()];
+        let rows = condition_rows(&conditions, &warnings);
+        assert!(matches!(rows[..], [("Condition", _)]), "{rows:?}");
+        let rows = condition_rows(&[], &warnings);
+        assert_eq!(rows, [("Warning", warnings[0].clone())]);
+    }
 
     #[test]
     fn a_miner_without_an_address_is_off() {

@@ -121,7 +121,8 @@ impl Condition {
                 "start a miner, or raise its hash rate; the difficulty is at its minimum".into()
             }
             false => format!(
-                "wait; the difficulty falls with each slow block, and quickly after {} without one",
+                "wait, with a miner running; the difficulty falls with each slow block, and \
+                 quickly after {} without one",
                 duration(stall_after.into())
             ),
         };

@@ -36,6 +36,8 @@ use other_networks::OtherNetworks;
 const MACHINE_INTERVAL: Duration = Duration::from_secs(5);
 /// Time for libp2p to report the listen addresses of all interfaces.
 const LISTEN_DELAY: Duration = Duration::from_secs(2);
+/// How long after its start a node that has never had a peer logs why.
+const FIRST_PEER_DELAY: Duration = Duration::from_secs(10);
 
 /// Owns the published [`Diagnosis`].
 pub(crate) struct Diagnoser {
@@ -46,6 +48,7 @@ pub(crate) struct Diagnoser {
     pub(crate) low_disk_space: Option<Condition>,
     clock_watch: ClockWatch,
     machine_timer: Timer,
+    awaits_first_peer: bool,
     /// The current download, if that replaces many of our blocks.
     deep_reorg: Option<Condition>,
     published: watch::Sender<Diagnosis>,
@@ -61,6 +64,7 @@ impl Diagnoser {
             low_disk_space: None,
             clock_watch: ClockWatch::start(),
             machine_timer: Timer::new(MACHINE_INTERVAL),
+            awaits_first_peer: true,
             deep_reorg: None,
             published,
         }
@@ -143,6 +147,12 @@ impl Diagnoser {
         } else {
             explain_peers(ctx, sync, &mut found);
         }
+        if now >= FIRST_PEER_DELAY
+            && std::mem::take(&mut self.awaits_first_peer)
+            && let Some(cause) = found.alone.as_ref().filter(|_| found.conditions.is_empty())
+        {
+            log::info!("no peers are connected: {cause}");
+        }
         let (chain, time) = (ctx.chain.reader(), ctx.chain.now());
         let (upnp, addresses) = (&self.port_mapping, &discovery.own_addresses);
         let slow = || Condition::slow_blocks(chain, time, now.as_secs());
@@ -166,6 +176,8 @@ impl Diagnoser {
 fn log_changes(ctx: &mut Context, old: &[Condition], new: &[Condition]) {
     for started in new.iter().filter(|it| !it.is_in(old)) {
         match &*started.name {
+            // Its cause has gone, so the peers are about to connect.
+            "alone" if started.is_ordinary && old.iter().any(|it| it.name == "alone") => {}
             _ if !ctx.may_log() => {}
             // Nodes often start before their peers. A message that ends in a command must be last.
             condition if started.is_ordinary || condition == "alone" => {
@@ -263,7 +275,7 @@ fn explain_isolation(ctx: &Context, dialer: &Dialer, has_had_peers: bool, found:
     let cause = fault.as_ref().map(|it| it.0.clone());
     let cause = cause.or(found.conditions.first().map(Condition::to_string));
     found.alone = cause.or(Some(usual.into()));
-    let remedy = "start another node of this network; a chain with more work will replace the \
+    let remedy = "start another node of this network; a chain with more work will replace any \
                   blocks that this node mines alone";
     let lacks_peers = has_waited && (has_had_peers || ctx.is_restricted());
     if let Some((cause, remedy)) = fault.or(lacks_peers.then(|| (usual.into(), remedy.into()))) {

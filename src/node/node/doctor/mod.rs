@@ -314,6 +314,10 @@ fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
             for it in conditions.filter(|it| it.name != "low_disk_space") {
                 found.note(&it.name, &it.to_string(), None);
             }
+            // Releases up to db77eff have only warnings.
+            for warning in info.warnings.iter().filter(|_| info.conditions.is_empty()) {
+                found.note(warning, "the running node reports this", None);
+            }
         }
         Err(ClientError::NotRunning(_)) => {}
         Err(ClientError::File { path, source }) => {

@@ -129,8 +129,8 @@ pub(crate) static METHODS: &[Method] = &[
         ],
         description: "Returns the transactions that spend the given outputs: those in the \
             mempool and, with mempool_only=false, those in the active chain. `blockhash` is \
-            present if the spender is confirmed. Finding a confirmed spender reads each block \
-            that uses the output's address, from the output's block to the spender's.",
+            present if the spender is confirmed. Finding a confirmed spender reads the blocks \
+            that use the output's address.",
         result: "[{\"txid\": \"hex\", \"vout\": n, \"spendingtxid\"?: \"hex\", \"spendingtx\"?: \
             \"hex\", \"blockhash\"?: \"hex\"}, ...] (array)",
         run: gettxspendingprevout,
