@@ -365,6 +365,23 @@ fn reset_keeps_the_ids_of_a_wallet_from_another_data_directory() {
 }
 
 #[test]
+fn restore_drops_later_ids_although_its_snapshot_has_one_from_elsewhere() {
+    let (first, second) = (easy_network(), easy_network());
+    let order = |id| format!("send --to {NOBODY} --amount 7 --id {id}");
+    for line in ["mine 1", &order(1)] {
+        run(&first, line).ok();
+    }
+    for file in ["wallet.json", "wallet.json.sent"] {
+        fs::copy(first.file(file), second.file(file)).unwrap();
+    }
+    for line in ["mine 3", "snapshot save clean", &order(2)] {
+        run(&second, line).ok();
+    }
+    let restored = run(&second, "snapshot restore clean");
+    assert!(restored.stderr.contains("drops 1 payment"), "{restored:?}");
+}
+
+#[test]
 fn wait_outlasts_a_restore_whose_payment_a_peer_brings_back() {
     let (datadir, other) = (regtest(), regtest());
     run(&datadir, "mine 101").ok();

@@ -38,8 +38,13 @@ pub(super) fn save(data_dir: &Path, snapshot: &Path) -> Result<()> {
 
 /// Whether a restore keeps the later payment IDs. On regtest, it is the fixture of a test, which may
 /// restore several nodes and use the IDs again.
-fn keeps_ids(wallet: &Wallet, spec: &ChainSpec, lone_node: Option<u64>) -> bool {
-    *spec != ChainSpec::regtest() && wallet.must_keep_ids(spec.chain_id(), lone_node)
+fn keeps_ids(
+    wallet: &Wallet,
+    saved: Option<&Wallet>,
+    spec: &ChainSpec,
+    lone_node: Option<u64>,
+) -> bool {
+    *spec != ChainSpec::regtest() && wallet.must_keep_ids(spec.chain_id(), saved, lone_node)
 }
 
 /// Checks that every wallet opens. Returns the warnings about the payment IDs that the snapshot lacks.
@@ -57,13 +62,13 @@ pub(super) fn check(
     let mut warnings = Vec::new();
     for file in wallet_files(data_dir)? {
         let wallet = Wallet::open(data_dir.join(&file))?;
-        let (verb, consequence) = if keeps_ids(&wallet, spec, lone_node) {
+        let saved = saved_files.contains(&file).then(|| snapshot.join(&file));
+        let saved = saved.map(Wallet::open).transpose()?;
+        let (verb, consequence) = if keeps_ids(&wallet, saved.as_ref(), spec, lone_node) {
             ("keeps", "because a peer may bring the payments back")
         } else {
             ("drops", "so a repeated order pays again")
         };
-        let saved = saved_files.contains(&file).then(|| snapshot.join(&file));
-        let saved = saved.map(Wallet::open).transpose()?;
         if let ids @ 1.. = wallet.count_ids_since(spec.chain_id(), saved.as_ref()) {
             let (file, ids) = (file.display(), count(ids, "payment ID"));
             warnings.push(format!(
@@ -103,7 +108,7 @@ pub(super) fn roll_back(
                 copy.display()
             );
         }
-        let keeps_ids = keeps_ids(&wallet, spec, lone_node);
+        let keeps_ids = keeps_ids(&wallet, saved.as_ref(), spec, lone_node);
         wallet.roll_back(&spec.chain_id(), saved.as_ref(), keeps_ids)?;
     }
     Ok(())

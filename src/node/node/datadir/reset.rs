@@ -25,7 +25,7 @@ impl DataDir {
         let (chain, network) = (spec.chain_id(), self.network(spec));
         let lone_node = identity(network.path()).filter(|_| !may_have_had_peers(network.path()));
         let mut wallets = self.wallets()?.flatten();
-        Ok(lone_node.is_none() || wallets.any(|it| it.must_keep_ids(chain, lone_node)))
+        Ok(lone_node.is_none() || wallets.any(|it| it.must_keep_ids(chain, None, lone_node)))
     }
 
     /// Opens one wallet after the other.
