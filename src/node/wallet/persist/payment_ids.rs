@@ -17,7 +17,7 @@ pub(crate) struct PaymentId {
     pub(crate) fee: Amount,
     pub(crate) change: Amount,
     /// Identifies the network directory of the paying node, if that node had never had a peer. Only
-    /// that node can later tell that no other has the payment.
+    /// that node can later know that no other node has the payment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lone_node: Option<u64>,
 }
