@@ -280,7 +280,7 @@ fn reset_starts_over_on_a_network_that_has_never_had_a_peer() {
         assert!(
             run(&datadir, "reset --yes")
                 .ok()
-                .contains("forget its payments and their IDs")
+                .contains("their IDs can be used again")
         );
         result
     };
@@ -291,6 +291,85 @@ fn reset_starts_over_on_a_network_that_has_never_had_a_peer() {
         datadir.json(&["--chain", "dev", "wallet", "history"])["rewards"]["count"],
         1
     );
+}
+
+#[test]
+fn retry_pays_nothing_after_an_import_has_undone_a_reset() {
+    let datadir = regtest();
+    let order = |id| format!("send --to {NOBODY} --amount 7 --id {id}");
+    run(&datadir, "mine 102").ok();
+    run(&datadir, "snapshot save clean").ok();
+    let receipt = run(&datadir, &order("plain")).ok();
+    let node = datadir.up(&[]);
+    let sent = run(&datadir, &order("bumped")).ok();
+    let bump = datadir.json(&["rpc", "bumpfee", sent.lines().last().unwrap()]);
+    run(&datadir, "mine 1").ok();
+    run(&datadir, "stop").ok();
+    drop(node);
+    let file = datadir.file("blocks.dat");
+    datadir.run(&["export-blocks", file.to_str().unwrap()]).ok();
+    for rollback in ["reset --yes", "reset --yes", "snapshot restore clean"] {
+        run(&datadir, rollback).ok();
+        datadir.run(&["import-blocks", file.to_str().unwrap()]).ok();
+        assert_eq!(run(&datadir, &order("plain")).ok(), receipt);
+        let repeated = run(&datadir, &order("bumped --wait")).ok();
+        assert_eq!(repeated.lines().last(), bump["txid"].as_str());
+        assert_eq!(datadir.balance(NOBODY), "14");
+    }
+    // With a damaged list of peers, the reset keeps the IDs.
+    fs::write(datadir.file("regtest/peers.json"), "?").unwrap();
+    run(&datadir, "reset --yes").ok();
+    for id in ["plain", "bumped"] {
+        run(&datadir, &order(id)).fails(1, &["may still arrive"]);
+    }
+}
+
+/// Without change, an equal payment on regtest would be the same transaction in each run.
+#[test]
+fn equal_payment_after_a_reset_is_not_taken_for_a_freed_id() {
+    let datadir = regtest();
+    let file = datadir.file("blocks.dat");
+    run(&datadir, "mine 100").ok();
+    datadir.run(&["export-blocks", file.to_str().unwrap()]).ok();
+    let script = |ids: &[&str]| {
+        datadir.run(&["import-blocks", file.to_str().unwrap()]).ok();
+        let node = datadir.up(&[]);
+        let txids: Vec<_> = ids
+            .iter()
+            .map(|id| {
+                run(&datadir, &format!("rpc generatetoaddress 1 {NOBODY}")).ok();
+                let order =
+                    format!("address={NOBODY} amount=50 subtractfeefromamount=true id={id}");
+                run(&datadir, &format!("rpc --named sendtoaddress {order}")).ok()
+            })
+            .collect();
+        run(&datadir, "stop").ok();
+        drop(node);
+        run(&datadir, "reset --yes").ok();
+        txids
+    };
+    assert_eq!(script(&["a"]), script(&["a"]));
+    let txids = script(&["b", "a"]);
+    assert_ne!(txids[0], txids[1]);
+}
+
+#[test]
+fn fee_bump_of_an_equal_payment_is_not_taken_for_a_freed_id() {
+    let datadir = regtest();
+    let file = datadir.file("blocks.dat");
+    let payment = format!("send --to {NOBODY} --amount 7");
+    run(&datadir, "mine 101").ok();
+    datadir.run(&["export-blocks", file.to_str().unwrap()]).ok();
+    run(&datadir, &format!("{payment} --id 1")).ok();
+    run(&datadir, "reset --yes").ok();
+    datadir.run(&["import-blocks", file.to_str().unwrap()]).ok();
+    let _node = datadir.up(&[]);
+    let sent = run(&datadir, &payment).ok();
+    datadir.json(&["rpc", "bumpfee", sent.lines().last().unwrap()]);
+    for line in ["mine 1", &format!("{payment} --id 1"), "mine 1"] {
+        run(&datadir, line).ok();
+    }
+    assert_eq!(datadir.balance(NOBODY), "14");
 }
 
 #[test]

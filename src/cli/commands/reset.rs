@@ -13,7 +13,7 @@ use crate::cli::occupant::note_hint;
 const WITH_PEERS: &str = "The wallets keep their keys and their payment IDs, but abandon their \
                           payments on this chain. Any peer that has the chain will bring it back.";
 const ALONE: &str = "The wallets keep their keys. This network has never had a peer, so they \
-                     forget its payments and their IDs.";
+                     forget its payments, and their IDs can be used again.";
 
 pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
     context.require_stopped()?;

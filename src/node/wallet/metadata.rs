@@ -180,6 +180,18 @@ impl Wallet {
             .count()
     }
 
+    /// Removes the transactions and locked coins of a chain, and frees its idempotency keys.
+    pub(crate) fn start_over(&mut self, chain: ChainId) -> Result<(), WalletError> {
+        let payments = self
+            .history(chain, 0)?
+            .filter_ok(|(_, it)| !it.tx.is_coinbase());
+        let payments = payments
+            .map_ok(|(_, it)| (it.tx.txid(), it.tx))
+            .try_collect()?;
+        self.modify_journal(|journal, lock| journal.free_ids(lock, chain, &payments))?;
+        self.roll_back(&chain, None, false)
+    }
+
     /// Replaces the transactions and locked coins of a chain with those of the backup `saved`, or
     /// removes them if there is no backup of this wallet. Keys, addresses and labels are kept. No
     /// node may have the wallet loaded on that chain.

@@ -8,7 +8,7 @@ use quarry_core::util::input::trim;
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use super::fate::Fate;
+use super::fate::{Effect, Fate, returned_bump};
 use super::open::OpenWallet;
 use super::spend_request::SpendRequest;
 use crate::wallet::{PaymentId, SignedTransaction, WalletTx};
@@ -63,21 +63,37 @@ impl KeyedRequest {
             return Ok(None);
         };
         let (id, txid) = (first.id.clone(), first.txid);
+        let current = find(context, open, &id);
+        if first.freed.is_some() && current.is_none() {
+            // A download may bring the payment back, or have done so since the wallet's sync.
+            if context.peers.is_chain_partial()
+                || db_read(context.reader().transaction(&txid))?.is_some()
+            {
+                return Err(Error::IdUndecided { id, txid });
+            }
+            return Ok(None);
+        }
         if first.request != self.request {
             return Err(Error::IdInUse { id, txid });
         }
+        let receipt = match &current {
+            Some(bump) if open.tx_store.status(&txid).is_none() => {
+                receipt_of_bump(open, first, bump)
+            }
+            _ => first.clone(),
+        };
+        let txid = receipt.txid;
         // The restore of a snapshot can leave a key whose transaction the wallet no longer has.
-        let fate =
-            find(context, open, &id).map_or(Fate::Dropped, |tx| Fate::of(context, open, &tx));
+        let fate = current.map_or(Fate::Dropped, |tx| Fate::of(context, open, &tx));
         if !fate.state().has_failed() {
-            return Ok(Some(first.clone()));
+            return Ok(Some(receipt));
         }
         if context.peers.is_chain_partial() {
             return Err(Error::IdUndecided { id, txid });
         }
         // The download may have ended since the wallet's sync.
         if db_read(context.reader().transaction(&txid))?.is_some() {
-            return Ok(Some(first.clone()));
+            return Ok(Some(receipt));
         }
         let advice = if fate.is_beyond_return(context, open.tx_store.is_abandoned(&txid)) {
             "a new payment needs a new ID"
@@ -93,16 +109,33 @@ impl KeyedRequest {
         })
     }
 
+    pub(super) fn id(&self) -> &str {
+        trim(&self.id)
+    }
+
     pub(super) fn record(self, context: &WalletContext, signed: &SignedTransaction) -> PaymentId {
         PaymentId {
             chain: context.spec().chain_id(),
-            id: trim(&self.id).to_owned(),
+            id: self.id().to_owned(),
             request: self.request,
             txid: signed.txid,
             fee: signed.fee,
             change: signed.change.unwrap_or(Amount::ZERO),
             lone_node: context.peers.lone_node(),
+            freed: None,
         }
+    }
+}
+
+/// A client cannot follow a transaction that the wallet has forgotten, so it gets the bump's receipt.
+fn receipt_of_bump(open: &OpenWallet<'_>, first: &PaymentId, bump: &WalletTx) -> PaymentId {
+    let paid = Effect::of(open, bump).outputs;
+    let change = bump.credits.iter().rfind(|it| !paid.contains(it));
+    PaymentId {
+        txid: bump.txid,
+        fee: bump.fee.unwrap_or(first.fee),
+        change: change.map_or(Amount::ZERO, |it| it.value),
+        ..first.clone()
     }
 }
 
@@ -112,8 +145,9 @@ pub(crate) fn find<'a>(
     open: &'a OpenWallet<'_>,
     id: &str,
 ) -> Option<Cow<'a, WalletTx>> {
-    let first = open.wallet.payment_ids().get(open.chain, id)?;
-    let first = open.tx_store.transaction(&first.txid)?;
+    let key = open.wallet.payment_ids().get(open.chain, id)?;
+    let first = open.tx_store.transaction(&key.txid);
+    let first = first.or_else(|| returned_bump(context, open, key))?;
     match Fate::of(context, open, &first).replaced_by() {
         Some(txid) => open.tx_store.transaction(&txid),
         None => Some(first),

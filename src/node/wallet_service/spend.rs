@@ -424,11 +424,12 @@ pub(crate) fn sign(
 
 /// Like [`sign`], but with a txid that no other copy of the wallet can produce. Otherwise two equal
 /// payments from two copies would be one transaction, and neither sender would learn of that. Chains
-/// for tests keep their repeatable txids, unless an idempotency key has that txid.
+/// for tests keep their repeatable txids, unless an idempotency key other than `id` has that txid.
 fn sign_uniquely(
     context: &WalletContext,
     open: &OpenWallet<'_>,
     prepared: PreparedTransaction,
+    id: Option<&str>,
 ) -> Result<SignedTransaction, Error> {
     let owner = prepared.coins.first().map(|it| it.coin.pubkey_hash);
     let mut signed = sign(context, open, prepared)?;
@@ -436,7 +437,7 @@ fn sign_uniquely(
         .wallet
         .payment_ids()
         .latest_of(open.chain, [signed.txid])
-        .is_some();
+        .is_some_and(|it| id != Some(&it.id));
     if let Some(owner) = owner.filter(|_| context.retargets() || is_taken)
         && let Some(key) = open.wallet.secret_key_for(&owner)?
     {
@@ -456,7 +457,8 @@ pub(crate) fn send(
     metadata: TxMetadata,
 ) -> Result<SignedTransaction, Error> {
     open.index.check()?;
-    let signed = sign_uniquely(context, open, prepared)?;
+    let id = metadata.key.as_ref().map(KeyedRequest::id);
+    let signed = sign_uniquely(context, open, prepared, id)?;
     fate::abandon_repeated(context, open, &signed.tx)?;
     let (txid, now) = (signed.txid, context.now());
     let chain = context.spec().chain_id();

@@ -19,7 +19,7 @@ use crate::wallet_service::{INDEX_DIRECTORY, WalletService};
 
 impl DataDir {
     /// Whether another node may bring the wallets' payments back after a reset. Otherwise the wallets
-    /// forget them, with their IDs.
+    /// forget them, and free their IDs.
     #[doc(hidden)]
     pub fn reset_keeps_ids(&self, spec: &ChainSpec) -> io::Result<bool> {
         let (chain, network) = (spec.chain_id(), self.network(spec));
@@ -77,7 +77,7 @@ impl DataDir {
         // This comes last, so that an interruption cannot leave the payments without their IDs.
         if !keeps_ids {
             for mut wallet in self.wallets()?.flatten() {
-                wallet.roll_back(&chain, None, false)?;
+                wallet.start_over(chain)?;
             }
         }
         Ok(genesis.close()?)

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use quarry_core::primitives::{Amount, ChainId, Txid};
+use quarry_core::primitives::{Amount, ChainId, Decode, Transaction, Txid};
 use quarry_core::util::input::trim;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,16 @@ pub(crate) struct PaymentId {
     /// that node can later know that no other node has the payment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lone_node: Option<u64>,
+    /// Set once a reset has freed the key for a new payment. Until that payment, the key applies again
+    /// if the deleted chain returns. It holds the transaction in hex, or nothing if that was lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) freed: Option<String>,
+}
+
+impl PaymentId {
+    pub(crate) fn freed_transaction(&self) -> Option<Transaction> {
+        Transaction::from_bytes(&hex::decode(self.freed.as_ref()?).ok()?).ok()
+    }
 }
 
 /// The keys of all chains.
@@ -57,6 +67,11 @@ impl PaymentIds {
     }
 
     pub(super) fn insert(&mut self, record: PaymentId) {
+        if let Some(earlier) = self.get(record.chain, &record.id)
+            && (earlier.freed.is_some() || record.freed.is_some())
+        {
+            self.remove(record.chain, earlier.txid);
+        }
         let position = self.records.len();
         let key = (record.chain, trim(&record.id).to_owned());
         self.by_id.entry(key).or_default().push(position);
@@ -89,6 +104,7 @@ mod tests {
                 fee: Amount::ZERO,
                 change: Amount::ZERO,
                 lone_node: None,
+                freed: None,
             });
         }
         let found =

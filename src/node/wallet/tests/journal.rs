@@ -152,6 +152,7 @@ fn record_keyed(wallet: &mut Wallet, number: u32) {
         fee: Amount::ZERO,
         change: Amount::ZERO,
         lone_node: None,
+        freed: None,
     };
     wallet
         .record_with_key(CHAIN, &[sent], Some(key), |_| false)
@@ -208,6 +209,20 @@ fn key_outlasts_pruning_and_a_backup_but_not_a_rejection_or_a_rollback() {
         ["1", "3"].map(|id| has_key(wallet.path(), id)),
         [true, false]
     );
+}
+
+#[test]
+fn resets_leave_one_record_of_a_key_that_is_used_again() {
+    let (_dir, mut wallet) = plain();
+    let mut run_and_reset = || {
+        record_keyed(&mut wallet, 1);
+        assert_eq!(wallet.count_ids_since(CHAIN, None), 1);
+        wallet.start_over(CHAIN).unwrap();
+        assert_eq!(wallet.count_ids_since(CHAIN, None), 0);
+        assert!(has_key(wallet.path(), "1"));
+        fs::read_to_string(journal_of(&wallet)).unwrap()
+    };
+    assert_eq!(run_and_reset(), run_and_reset());
 }
 
 /// Each payment first reveals a change address, which can trigger a rewrite that prunes nothing.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
 
-use super::transaction::{UNCONFIRMED, inputs};
+use super::transaction::{UNCONFIRMED, credits, inputs};
 use super::{MissingAncestor, Payee, TxStatus, TxStore, WalletTx};
 use crate::storage::Order;
 use crate::wallet::balance::{AddressCoins, BalanceContext};
@@ -380,6 +380,19 @@ impl TxStore {
             Some(Cow::Owned(entry)) => Some(Cow::Owned(entry.view)),
             None => self.confirmed.get(txid).map(Cow::Owned),
         }
+    }
+
+    /// Describes an outgoing transaction that the store does not have.
+    pub(crate) fn describe(
+        &self,
+        tx: &Transaction,
+        owns: &dyn Fn(&PubkeyHash) -> bool,
+    ) -> WalletTx {
+        let txid = tx.txid();
+        let credits = credits(tx, txid, owns);
+        let mut view = WalletTx::new(tx, txid, TxStatus::Abandoned, credits, self.debits(tx));
+        view.mark_sent(tx);
+        view
     }
 
     /// Returns the content of a wallet transaction that is not confirmed.

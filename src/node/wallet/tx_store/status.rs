@@ -123,10 +123,7 @@ impl TxStore {
         let mut found = BTreeSet::new();
         if let Some(entry) = self.unconfirmed.get(&tx.txid) {
             found.extend(entry.conflicts.iter().map(|conflict| conflict.spender));
-            for point in inputs(&entry.tx) {
-                found.extend(self.confirmed.spender(&point));
-                found.extend(self.unconfirmed.spenders(point));
-            }
+            found.extend(inputs(&entry.tx).flat_map(|point| self.all_spenders(point)));
         } else {
             found.extend(self.unconfirmed.double_spent_by(tx.txid));
             for (point, _) in &tx.debits {
@@ -167,6 +164,12 @@ impl TxStore {
     /// Returns whether a confirmed, mempool or inactive wallet transaction spends any output.
     pub(crate) fn has_spender(&self, point: &OutPoint) -> bool {
         self.reserved.contains_key(point) || self.confirmed.spender(point).is_some()
+    }
+
+    /// Returns the transactions, in any status, that spend a wallet output. A confirmed one is first.
+    pub(crate) fn all_spenders(&self, point: OutPoint) -> impl Iterator<Item = Txid> {
+        let confirmed = self.confirmed.spender(&point).into_iter();
+        confirmed.chain(self.unconfirmed.spenders(point).copied())
     }
 
     /// Returns the end of the chain of mempool transactions that the wallet has built on `txid`.

@@ -1,13 +1,14 @@
 //! Two transactions are versions of one payment if they conflict and pay the same recipients, apart
 //! from the fee.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, ChainId, Transaction, Txid};
 
 use super::Effect;
-use crate::wallet::{Payee, TxStatus, TxStore, Wallet, WalletTx};
+use crate::wallet::{Payee, PaymentId, TxStatus, TxStore, Wallet, WalletTx};
 use crate::wallet_service::{OpenWallet, WalletContext, wallet_transaction};
 
 /// Finds the other version of `tx` that is confirmed or in the mempool, or else the one that the
@@ -31,6 +32,27 @@ pub(super) fn replacement(
     });
     let found = versions.min_by_key(|it| it.place == TxStatus::Sent);
     found.map(|it| it.txid)
+}
+
+/// Finds the fee bump of the payment whose key a reset has freed.
+pub(crate) fn returned_bump<'a>(
+    context: &WalletContext,
+    open: &'a OpenWallet<'_>,
+    key: &PaymentId,
+) -> Option<Cow<'a, WalletTx>> {
+    let (store, tx) = (&*open.tx_store, key.freed_transaction()?);
+    let mut first = store.describe(&tx, &|hash| open.address(hash).is_some());
+    first.fee = Some(key.fee);
+    // The new chain can have the same coins. What the wallet has bumped there is another payment.
+    let is_later_bump = |txid: &Txid| {
+        let sent = open.wallet.outgoing_payment(&open.chain, txid);
+        sent.is_some_and(|it| it.replaces.is_some())
+    };
+    store
+        .all_spenders(tx.inputs.first()?.previous_output)
+        .filter(|txid| !is_later_bump(txid))
+        .filter_map(|txid| store.transaction(&txid))
+        .find(|it| is_version(context, open, &first, it) && id_of(context, open, it).is_none())
 }
 
 /// Returns the replacement with which the owner has cancelled `txid`. The wallet then does not send
