@@ -38,6 +38,21 @@ fn failed_reindex_in_an_image_layer_leaves_the_chain_usable() {
     assert!(run.ok().contains(r#""height": 3"#));
 }
 
+/// A file that is a mount point cannot be replaced.
+#[test]
+fn reset_accepts_a_wallet_file_that_is_mounted_by_itself() {
+    const MOUNT: &str = r#"cd "$QUARRY_DATADIR" && mount --bind wallet.json wallet.json"#;
+    let datadir = regtest();
+    datadir.run(&["mine", "2"]).ok();
+    assert!(datadir.file("wallet.json").exists());
+    let in_container = |line: &str| datadir.shell(&format!("unshare -m sh -c '{MOUNT} && {line}'"));
+    if in_container("true").status != 0 {
+        return skipped("a mounted wallet file", "a bind mount needs root");
+    }
+    in_container(r#""$quarry" reset --yes"#).ok();
+    assert_eq!(datadir.json(&["status"])["height"], 0);
+}
+
 #[test]
 fn node_in_a_container_says_how_to_publish_its_explorer() {
     for is_container in [false, true] {

@@ -105,4 +105,7 @@ tip=$(lab exec 1 -- rpc getbestblockhash 2> /dev/null)
 quietly compose down
 check "they start without the variable" up
 check "and stay on that chain, without mining" prints "$tip" compose exec -T node quarry rpc getbestblockhash
+
+echo QUARRY_DASHBOARD_PORT=7651 > deploy/.env
+check "deploy/.env changes the port of the running dashboard" prints :7651/ deploy/network --no-build
 say passed
