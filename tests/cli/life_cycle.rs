@@ -373,6 +373,87 @@ fn fee_bump_of_an_equal_payment_is_not_taken_for_a_freed_id() {
 }
 
 #[test]
+fn fee_bump_that_the_wallet_had_forgotten_before_a_reset_keeps_the_id() {
+    let datadir = regtest();
+    let order = format!("send --to {NOBODY} --amount 7 --id 1");
+    let file = datadir.file("blocks.dat");
+    run(&datadir, "mine 101").ok();
+    let node = datadir.up(&[]);
+    let receipt = run(&datadir, &order).ok();
+    run(&datadir, "snapshot save pending").ok();
+    datadir.json(&["rpc", "bumpfee", receipt.lines().last().unwrap()]);
+    for line in ["mine 1", "stop"] {
+        run(&datadir, line).ok();
+    }
+    drop(node);
+    datadir.run(&["export-blocks", file.to_str().unwrap()]).ok();
+    for line in ["snapshot restore pending", "reset --yes"] {
+        run(&datadir, line).ok();
+    }
+    datadir.run(&["import-blocks", file.to_str().unwrap()]).ok();
+    for line in [&order, "mine 1"] {
+        run(&datadir, line).ok();
+    }
+    assert_eq!(datadir.balance(NOBODY), "7");
+}
+
+#[test]
+fn fee_bump_between_two_resets_keeps_the_id() {
+    let datadir = regtest();
+    let order = format!("send --to {NOBODY} --amount 7 --id 1");
+    let file = datadir.file("blocks.dat");
+    let undone_reset = || {
+        run(&datadir, "stop").ok();
+        datadir
+            .run(&["export-blocks", "--force", file.to_str().unwrap()])
+            .ok();
+        run(&datadir, "reset --yes").ok();
+        datadir.run(&["import-blocks", file.to_str().unwrap()]).ok();
+    };
+    run(&datadir, "mine 101").ok();
+    let node = datadir.up(&[]);
+    let receipt = run(&datadir, &order).ok();
+    let txid = receipt.lines().last().unwrap();
+    run(&datadir, "mine 1").ok();
+    let tip = run(&datadir, "rpc getbestblockhash").ok();
+    undone_reset();
+    drop(node);
+    let _node = datadir.up(&[]);
+    run(&datadir, &format!("rpc invalidateblock {}", tip.trim())).ok();
+    let bump = datadir.json(&["rpc", "bumpfee", txid]);
+    run(&datadir, "mine 1").ok();
+    undone_reset();
+    let repeated = run(&datadir, &format!("{order} --wait")).ok();
+    assert_eq!(repeated.lines().last(), bump["txid"].as_str());
+    assert_eq!(datadir.balance(NOBODY), "7");
+}
+
+#[test]
+fn restore_keeps_a_freed_id_whose_payment_has_returned_and_may_have_reached_a_peer() {
+    let (datadir, other) = (easy_network(), easy_network());
+    let order = |id| format!("send --to {NOBODY} --amount 7 --id {id}");
+    let file = datadir.file("blocks.dat");
+    for line in ["mine 101", "snapshot save early", &order(1), "mine 1"] {
+        run(&datadir, line).ok();
+    }
+    datadir.run(&["export-blocks", file.to_str().unwrap()]).ok();
+    run(&datadir, &order(2)).ok();
+    run(&datadir, "reset --yes").ok();
+    datadir.run(&["import-blocks", file.to_str().unwrap()]).ok();
+    let peer = other.up(&[]);
+    let node = datadir.up(&["--peer", peer.summary["p2p"].as_str().unwrap()]);
+    run(&other, "rpc waitforblockheight 102").ok();
+    for line in [&order(1), "stop"] {
+        run(&datadir, line).ok();
+    }
+    drop(node);
+    run(&datadir, "snapshot restore early").ok();
+    run(&datadir, &order(1)).fails(1, &["may still arrive"]);
+    // The other payment has not returned, so its ID is still free.
+    run(&datadir, &order(2)).ok();
+}
+
+#[test]
 fn restore_drops_later_ids_until_the_network_or_the_wallet_has_had_a_peer() {
     let (datadir, other, moved) = (easy_network(), easy_network(), easy_network());
     let order = format!("send --to {NOBODY} --amount 7 --id 1");

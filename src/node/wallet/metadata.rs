@@ -209,7 +209,10 @@ impl Wallet {
         let (path, id) = (self.path.clone(), self.file.id);
         self.modify_journal(|journal, lock| {
             let saved = saved.map(|it| &it.journal);
-            let later = journal.ids_since(*chain, saved).filter(|_| keeps_ids);
+            // The payment of a freed ID is in the history only if it has returned.
+            let freed = journal.ids().iter().filter(|key| key.freed.is_some());
+            let later = journal.ids_since(*chain, saved).chain(freed);
+            let later = later.filter(|key| keeps_ids && key.chain == *chain);
             // A pruned journal no longer has the transactions of the IDs that stay.
             let later: HashSet<_> = later.map(|key| key.txid).collect();
             let kept = History::new(&path, id).lines()?.filter_map_ok(|line| {

@@ -44,6 +44,7 @@ pub(crate) fn returned_bump<'a>(
     let mut first = store.describe(&tx, &|hash| open.address(hash).is_some());
     first.fee = Some(key.fee);
     // The new chain can have the same coins. What the wallet has bumped there is another payment.
+    // Any other equal payment counts, because a bump that is missed would be paid twice.
     let is_later_bump = |txid: &Txid| {
         let sent = open.wallet.outgoing_payment(&open.chain, txid);
         sent.is_some_and(|it| it.replaces.is_some())
