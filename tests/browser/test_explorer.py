@@ -171,6 +171,26 @@ def test_live_update_keeps_the_scroll_position_of_the_page_and_the_tree(page, no
     expect(page.locator(f'.tree-block[data-hash="{tip}"]')).to_be_in_viewport()
 
 
+def test_update_in_the_same_frame_does_not_undo_a_scroll(page, node):
+    load(page, node.url)
+    position = page.evaluate("""async () => {
+        const { BlockTree } = await import("/shared/block-tree.js");
+        const original = document.getElementById("tree");
+        const container = document.body.appendChild(document.createElement("div"));
+        container.style.height = "200px";
+        const blocks = new Map(JSON.parse(original.dataset.blocks).map((block) => [block.hash, block]));
+        const scene = { blocks, trunk: original.dataset.tip, look: (block) => block };
+        const tree = new BlockTree(container, {});
+        tree.update(scene);
+        while (!container.querySelector(".tree-block")) await new Promise(requestAnimationFrame);
+        const scroller = container.querySelector(".tree-scroller");
+        scroller.scrollLeft = 2000;
+        tree.update(scene);
+        return scroller.scrollLeft;
+    }""")
+    assert position == 2000
+
+
 def test_open_transaction_page_learns_of_its_replacement_and_keeps_its_place(page, node):
     cheap = node.rpc("sendrawtransaction", node.spend(1, 5))
     load(page, f"{node.url}/tx/{cheap}")

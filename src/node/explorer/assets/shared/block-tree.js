@@ -171,12 +171,7 @@ export class BlockTree {
       if (fold) this.#focus(fold);
     });
     this.#stage.addEventListener("keydown", (event) => this.#navigate(event));
-    this.#scroller.addEventListener("scroll", () => {
-      // A resize can move the view before the observer reports it.
-      if (this.#scroller.clientWidth !== this.#width) return;
-      if (Math.abs(this.#scroller.scrollLeft - this.#ownScroll) < 1) return;
-      this.#scrollTo(this.#scroller.scrollLeft, false);
-    });
+    this.#scroller.addEventListener("scroll", () => this.#adoptUserScroll());
     this.#scroller.addEventListener("wheel", (event) => this.#wheel(event), { passive: false });
     new ResizeObserver(() => {
       this.#width = this.#scroller.clientWidth;
@@ -190,6 +185,8 @@ export class BlockTree {
    * @param {Scene<B>} scene
    */
   update(scene) {
+    // The browser reports a scroll only with the next frame.
+    this.#adoptUserScroll();
     const before = this.#layout;
     this.#scene = scene;
     this.#layout = layOut(scene.blocks, scene.trunk);
@@ -292,6 +289,13 @@ export class BlockTree {
     const folds = fold(heights, this.#layout.highest, Math.max(1, capacity));
     if (JSON.stringify(folds) !== JSON.stringify(this.#folds)) this.#stage.classList.add("still");
     this.#folds = folds;
+  }
+
+  #adoptUserScroll() {
+    // A resize can move the view before the observer reports it.
+    if (!this.#width || this.#scroller.clientWidth !== this.#width) return;
+    if (Math.abs(this.#scroller.scrollLeft - this.#ownScroll) < 1) return;
+    this.#scrollTo(this.#scroller.scrollLeft, false);
   }
 
   /** @param {number} left @param {boolean} move False if the view is there already. */
