@@ -17,7 +17,7 @@ use crate::wallet::{PaymentId, SignedTransaction, WalletTx};
 const MAX_CHARACTERS: usize = 255;
 
 /// Returns `id` if it is a valid idempotency key, or else what is wrong with it. The blanks around a
-/// key do not count, but they can select among the keys that release 0.5.0 has stored.
+/// key do not count, but they are stored, because release 0.5.0 compares keys exactly.
 pub fn check_payment_id(id: &str) -> Result<String, String> {
     let length = trim(id).chars().count();
     if length == 0 {
@@ -110,13 +110,13 @@ impl KeyedRequest {
     }
 
     pub(super) fn id(&self) -> &str {
-        trim(&self.id)
+        &self.id
     }
 
     pub(super) fn record(self, context: &WalletContext, signed: &SignedTransaction) -> PaymentId {
         PaymentId {
             chain: context.spec().chain_id(),
-            id: self.id().to_owned(),
+            id: self.id,
             request: self.request,
             txid: signed.txid,
             fee: signed.fee,

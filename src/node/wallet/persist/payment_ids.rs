@@ -37,7 +37,7 @@ impl PaymentId {
 pub(crate) struct PaymentIds {
     /// In the order of their use. A rejected payment leaves a gap.
     records: Vec<Option<PaymentId>>,
-    /// By the trimmed key. Release 0.5.0 stored keys as they were typed, so several may share one.
+    /// By the trimmed key. Release 0.5.0 let blanks count, so several of its keys may share one.
     by_id: HashMap<(ChainId, String), Vec<usize>>,
     by_txid: HashMap<(ChainId, Txid), usize>,
 }

@@ -101,11 +101,14 @@ fn equal_order_with_the_coins_of_a_lost_one_does_not_pay_both() {
 fn blanks_and_line_ends_around_a_key_do_not_count() {
     let node = Node::like_dev();
     node.mine_to_wallet("", 1);
-    let txid = node.call("sendtoaddress", order(1, "\u{feff}order 1\r"));
-    for id in ["order 1", " order 1\r\n"] {
+    let typed = "\u{feff}order 1\r";
+    let txid = node.call("sendtoaddress", order(1, typed));
+    node.reload("");
+    for id in [typed, "order 1", " order 1\r\n"] {
         assert_eq!(node.call("sendtoaddress", order(1, id)), txid);
         let listed = node.call("listpayments", json!({ "id": id }));
-        assert_eq!(listed["payments"][0]["id"], "order 1");
+        // Release 0.5.0 finds a stored key only under its exact text.
+        assert_eq!(listed["payments"][0]["id"], typed);
     }
     assert_ne!(node.call("sendtoaddress", order(1, "order  1")), txid);
 }
