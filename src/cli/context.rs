@@ -296,6 +296,14 @@ pub(crate) fn datadir_and_settings(
             let Some(valid) = NodeSettings::read_valid_lines(path) else {
                 return Err(error).or_fail();
             };
+            if flags.chain.is_none()
+                && valid.chain.is_none()
+                && let Some(hint) = hint_beside_default(&datadir)
+            {
+                return Err(CliError::Failure(format!(
+                    "{error}\n{hint}; correct the file, or name the network that you mean"
+                )));
+            }
             Output::new(global.json).warn(&error.to_string());
             Ok(valid)
         }
@@ -311,4 +319,10 @@ pub(crate) fn datadir_and_settings(
         None => NodeSettings::default(),
     };
     Ok((datadir, flags.or(file)))
+}
+
+/// Names a running node outside the default network, which an invalid line may be meant to select.
+fn hint_beside_default(datadir: &DataDir) -> Option<String> {
+    let spec = datadir.chain(None).ok()?;
+    super::occupant::network_hint(datadir, Some(&datadir.in_use_for(&spec).network(&spec)))
 }

@@ -187,6 +187,23 @@ fn typo_in_the_settings_does_not_put_the_node_out_of_reach() {
 }
 
 #[test]
+fn invalid_line_is_skipped_only_if_it_cannot_select_another_running_node() {
+    let datadir = DataDir::new();
+    let mut other = datadir.up(&["--chain", "regtest"]);
+    fs::write(datadir.file("quarry.toml"), "chian = 'regtest'\n").unwrap();
+    run(&datadir, "down").fails(1, &["line 1", "--chain regtest"]);
+    fs::remove_file(datadir.file("quarry.toml")).unwrap();
+    let mut default = datadir.up(&["--chain", "dev", "--no-mine"]);
+    fs::write(datadir.file("quarry.toml"), "network = 'regtest'\n").unwrap();
+    run(&datadir, "down").fails(1, &["line 1", "--chain regtest"]);
+    for (line, node) in [("--chain regtest down", &mut other), ("down", &mut default)] {
+        let stopped = run(&datadir, line);
+        assert!(stopped.stderr.contains("line 1"), "{stopped:?}");
+        assert_eq!((stopped.status, node.wait()), (0, Some(0)));
+    }
+}
+
+#[test]
 #[cfg(target_os = "linux")]
 fn start_that_is_killed_says_where_its_reason_is() {
     let failed = regtest().shell(&format!("ulimit -c 0; ulimit -f 1; \"$quarry\" {UP}"));
