@@ -16,7 +16,7 @@ fn split(argument: &str) -> (&str, &str) {
 }
 
 /// Trims each argument, unless it is the path of an existing file, or a value that would become a flag.
-pub(super) fn trimmed(arguments: &[OsString]) -> Vec<OsString> {
+fn trimmed(arguments: &[OsString]) -> Vec<OsString> {
     let exists = |value: &str| expand_home(Path::new(value), Path::new("")).exists();
     let becomes_flag = |text: &str| !text.starts_with('-') && trim(text).starts_with('-');
     let trim_one = |argument: &OsString| match argument.to_str().map(split) {
@@ -29,32 +29,44 @@ pub(super) fn trimmed(arguments: &[OsString]) -> Vec<OsString> {
     arguments.iter().map(trim_one).collect()
 }
 
-/// Puts the typed text back into the values in which blanks may count. Their users know what is stored,
-/// and trim them if that is right.
-pub(super) fn restore(args: &mut Args, typed: &[OsString]) {
-    let restore = |values: &mut dyn DoubleEndedIterator<Item = &mut String>| {
-        let mut typed = typed.iter().rev().filter_map(|it| it.to_str());
-        for value in values.rev() {
-            let mut candidates = typed.by_ref().flat_map(|it| [it, split(it).1]);
-            if let Some(text) = candidates.find(|it| trim(it) == trim(value)) {
-                text.clone_into(value);
-            }
-        }
+/// The values in which blanks may count. Their users know what is stored, and trim them if that is
+/// right.
+fn exact_values(args: &Args) -> Vec<&String> {
+    let of_command = match &args.command {
+        Command::InitBlockchain(init) => init.message.as_slice(),
+        Command::Rpc(rpc) => &rpc.params,
+        Command::Send(send) => send.id.as_slice(),
+        Command::Up(up) => up.settings.rpc_password.as_slice(),
+        _ => &[],
     };
-    restore(&mut args.global.wallet.iter_mut());
-    match &mut args.command {
-        Command::InitBlockchain(init) => restore(&mut init.message.iter_mut()),
-        Command::Rpc(rpc) => restore(&mut rpc.params.iter_mut()),
-        Command::Send(send) => restore(&mut send.id.iter_mut()),
-        Command::Up(up) => restore(&mut up.settings.rpc_password.iter_mut()),
-        Command::Network(network) => {
-            // They end the command line, and the command that gets them trims them.
-            if let Some(NetworkCommand::Exec { words, .. }) = &mut network.command {
-                *words = typed[typed.len() - words.len()..].to_vec();
-            }
+    args.global.wallet.iter().chain(of_command).collect()
+}
+
+/// Calls `parse` with the arguments trimmed, apart from those that are [`exact_values`].
+pub(super) fn parse_trimmed(
+    typed: &[OsString],
+    parse: fn(Vec<OsString>) -> Result<Args, clap::Error>,
+) -> Result<Args, clap::Error> {
+    let mut arguments = trimmed(typed);
+    let mut args = parse(arguments.clone())?;
+    // Only the parser knows which value an argument is, so each changed one is tried as typed.
+    for (at, original) in typed.iter().enumerate() {
+        if arguments[at] == *original {
+            continue;
         }
-        _ => {}
+        let plain = std::mem::replace(&mut arguments[at], original.clone());
+        match parse(arguments.clone()) {
+            Ok(exact) if exact_values(&exact) != exact_values(&args) => args = exact,
+            _ => arguments[at] = plain,
+        }
     }
+    // They end the command line, and the command that gets them trims them.
+    if let Command::Network(network) = &mut args.command
+        && let Some(NetworkCommand::Exec { words, .. }) = &mut network.command
+    {
+        *words = typed[typed.len() - words.len()..].to_vec();
+    }
+    Ok(args)
 }
 
 #[cfg(test)]
@@ -85,6 +97,26 @@ mod tests {
         std::fs::create_dir(&path).unwrap();
         let args = read(&["--datadir", path.to_str().unwrap(), "status"]);
         assert_eq!(args.global.datadir, Some(path));
+    }
+
+    #[test]
+    fn exact_value_is_not_taken_from_another_argument_with_its_text() {
+        for (line, expected) in [
+            ("send --to A --id 7\r --amount 7", &["7\r"][..]),
+            ("send --to A --id 7 --amount 7\r", &["7"]),
+            (
+                "send --to A --id=\u{feff}1 --amount 1\r --wait 1",
+                &["\u{feff}1"],
+            ),
+            ("--wallet 7 send --to A --amount 7 --id 7\r", &["7", "7\r"]),
+            (
+                "rpc echo\r 7\r 7 --wallet 7\t --wait=7",
+                &["7\t", "7\r", "7"],
+            ),
+        ] {
+            let args = read(&line.split(' ').collect::<Vec<_>>());
+            assert_eq!(exact_values(&args), expected, "{line:?}");
+        }
     }
 
     #[test]
