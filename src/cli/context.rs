@@ -293,19 +293,7 @@ pub(crate) fn datadir_and_settings(
     };
     let read = |path: &Path| match NodeSettings::read(path) {
         Err(error) if global.skips_invalid_settings && path.is_file() => {
-            let Some(valid) = NodeSettings::read_valid_lines(path) else {
-                return Err(error).or_fail();
-            };
-            if flags.chain.is_none()
-                && valid.chain.is_none()
-                && let Some(hint) = hint_beside_default(&datadir)
-            {
-                return Err(CliError::Failure(format!(
-                    "{error}\n{hint}; correct the file, or name the network that you mean"
-                )));
-            }
-            Output::new(global.json).warn(&error.to_string());
-            Ok(valid)
+            read_despite(&error.to_string(), path, &datadir, global)
         }
         read => read.or_fail(),
     };
@@ -321,8 +309,28 @@ pub(crate) fn datadir_and_settings(
     Ok((datadir, flags.or(file)))
 }
 
-/// Names a running node outside the default network, which an invalid line may be meant to select.
-fn hint_beside_default(datadir: &DataDir) -> Option<String> {
-    let spec = datadir.chain(None).ok()?;
-    super::occupant::network_hint(datadir, Some(&datadir.in_use_for(&spec).network(&spec)))
+/// Reads the valid lines of a file that has `error`. An invalid line may be meant to select another
+/// node, so this succeeds only if the selected node runs, and is the only one or is named by `--chain`.
+fn read_despite(
+    error: &str,
+    file: &Path,
+    datadir: &DataDir,
+    global: &GlobalArgs,
+) -> CliResult<NodeSettings> {
+    let valid = NodeSettings::read_valid_lines(file);
+    let chain = global.chain.as_ref().or(valid.chain.as_ref());
+    let spec = datadir.chain(chain.map(String::as_str)).ok();
+    let selected = spec.map(|spec| datadir.in_use_for(&spec).network(&spec));
+    if global.chain.is_none()
+        && let Some(hint) = super::occupant::network_hint(datadir, selected.as_ref())
+    {
+        return Err(CliError::Failure(format!(
+            "{error}\n{hint}; correct the file, or name the network that you mean"
+        )));
+    }
+    if selected.and_then(|it| it.occupant()).is_none() {
+        return Err(CliError::Failure(error.to_owned()));
+    }
+    Output::new(global.json).warn(error);
+    Ok(valid)
 }

@@ -187,20 +187,42 @@ fn typo_in_the_settings_does_not_put_the_node_out_of_reach() {
 }
 
 #[test]
-fn invalid_line_is_skipped_only_if_it_cannot_select_another_running_node() {
+fn invalid_line_is_skipped_only_if_one_running_node_can_be_meant() {
     let datadir = DataDir::new();
+    let file = datadir.file("quarry.toml");
     let mut other = datadir.up(&["--chain", "regtest"]);
-    fs::write(datadir.file("quarry.toml"), "chian = 'regtest'\n").unwrap();
+    fs::write(&file, "chian = 'regtest'\n").unwrap();
     run(&datadir, "down").fails(1, &["line 1", "--chain regtest"]);
-    fs::remove_file(datadir.file("quarry.toml")).unwrap();
+    fs::remove_file(&file).unwrap();
     let mut default = datadir.up(&["--chain", "dev", "--no-mine"]);
-    fs::write(datadir.file("quarry.toml"), "network = 'regtest'\n").unwrap();
-    run(&datadir, "down").fails(1, &["line 1", "--chain regtest"]);
+    for text in ["chain = 'dev'\nchain = 'regtest'", "network = 'regtest'"] {
+        fs::write(&file, text).unwrap();
+        run(&datadir, "down").fails(1, &["invalid configuration", "--chain regtest"]);
+    }
     for (line, node) in [("--chain regtest down", &mut other), ("down", &mut default)] {
         let stopped = run(&datadir, line);
         assert!(stopped.stderr.contains("line 1"), "{stopped:?}");
         assert_eq!((stopped.status, node.wait()), (0, Some(0)));
     }
+    // The line may be meant to select a node in another data directory.
+    run(&datadir, "down").fails(1, &["line 1"]);
+}
+
+#[test]
+fn txid_after_a_reset_does_not_depend_on_the_blanks_of_the_id() {
+    let datadir = regtest();
+    run(&datadir, "mine 101").ok();
+    let addresses = datadir.json(&["list-addresses"]);
+    let from = addresses[0]["address"].as_str().unwrap();
+    let file = datadir.file("blocks.dat");
+    datadir.run(&["export-blocks", file.to_str().unwrap()]).ok();
+    let txids = ["a\r", "a"].map(|id| {
+        run(&datadir, "reset --yes").ok();
+        datadir.run(&["import-blocks", file.to_str().unwrap()]).ok();
+        let order = format!("send --from {from} --to {NOBODY} --amount 7 --id {id}");
+        run(&datadir, &order).ok()
+    });
+    assert_eq!(txids[0], txids[1]);
 }
 
 #[test]

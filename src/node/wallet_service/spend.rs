@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 use itertools::Itertools;
 use quarry_core::keys::sign_input_randomized;
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
+use quarry_core::util::input::trim;
 use quarry_core::util::log;
 
 use super::active_chain::SETTLED_DEPTH;
@@ -437,7 +438,7 @@ fn sign_uniquely(
         .wallet
         .payment_ids()
         .latest_of(open.chain, [signed.txid])
-        .is_some_and(|it| id != Some(&it.id));
+        .is_some_and(|it| id.map(trim) != Some(trim(&it.id)));
     if let Some(owner) = owner.filter(|_| context.retargets() || is_taken)
         && let Some(key) = open.wallet.secret_key_for(&owner)?
     {
