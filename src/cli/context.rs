@@ -317,7 +317,8 @@ fn read_despite(
     datadir: &DataDir,
     global: &GlobalArgs,
 ) -> CliResult<NodeSettings> {
-    let valid = NodeSettings::read_valid_lines(file);
+    let failure = || CliError::Failure(error.to_owned());
+    let valid = NodeSettings::read_valid_lines(file).ok_or_else(failure)?;
     let chain = global.chain.as_ref().or(valid.chain.as_ref());
     let spec = datadir.chain(chain.map(String::as_str)).ok();
     let selected = spec.map(|spec| datadir.in_use_for(&spec).network(&spec));
@@ -329,7 +330,7 @@ fn read_despite(
         )));
     }
     if selected.and_then(|it| it.occupant()).is_none() {
-        return Err(CliError::Failure(error.to_owned()));
+        return Err(failure());
     }
     Output::new(global.json).warn(error);
     Ok(valid)

@@ -199,11 +199,14 @@ fn invalid_line_is_skipped_only_if_one_running_node_can_be_meant() {
         fs::write(&file, text).unwrap();
         run(&datadir, "down").fails(1, &["invalid configuration", "--chain regtest"]);
     }
-    for (line, node) in [("--chain regtest down", &mut other), ("down", &mut default)] {
-        let stopped = run(&datadir, line);
-        assert!(stopped.stderr.contains("line 1"), "{stopped:?}");
-        assert_eq!((stopped.status, node.wait()), (0, Some(0)));
-    }
+    assert_eq!(run(&datadir, "--chain regtest down").ok(), "Stopped.");
+    assert_eq!(other.wait(), Some(0));
+    fs::write(&file, "chain = regtest").unwrap();
+    run(&datadir, "down").fails(1, &["line 1"]);
+    fs::write(&file, "rpcport = 18443").unwrap();
+    let stopped = run(&datadir, "down");
+    assert!(stopped.stderr.contains("line 1"), "{stopped:?}");
+    assert_eq!((stopped.status, default.wait()), (0, Some(0)));
     // The line may be meant to select a node in another data directory.
     run(&datadir, "down").fails(1, &["line 1"]);
 }

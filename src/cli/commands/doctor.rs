@@ -18,9 +18,9 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let datadir = datadir_of(global)?;
     let config = global.config.clone();
     let file = config.unwrap_or_else(|| datadir.settings_file());
-    let settings =
-        NodeSettings::read(&file).unwrap_or_else(|_| NodeSettings::read_valid_lines(&file));
-    let choice = selected_chain(global).or(settings.chain);
+    let settings = NodeSettings::read(&file).ok();
+    let settings = settings.or_else(|| NodeSettings::read_valid_lines(&file));
+    let choice = selected_chain(global).or(settings.and_then(|it| it.chain));
     let chosen = selection_flags(global);
     let wallet = global
         .wallet

@@ -242,10 +242,17 @@ impl NodeSettings {
         Self::read_with(path, parse)
     }
 
-    /// Like [`Self::read`], but skips the lines that are invalid on their own.
-    pub fn read_valid_lines(path: &Path) -> Self {
-        let parse = |text: &str| Ok(text.lines().flat_map(parse).fold(Self::default(), Self::or));
-        Self::read_with(path, parse).unwrap_or_default()
+    /// Like [`Self::read`], but skips the lines that are invalid on their own. Returns `None` if
+    /// the line `chain` is invalid, because a command would then address another node.
+    pub fn read_valid_lines(path: &Path) -> Option<Self> {
+        let parse = |text: &str| {
+            text.lines()
+                .try_fold(Self::default(), |all, line| match parse(line) {
+                    Err(reason) if line.trim_start().starts_with("chain") => Err(reason),
+                    one => Ok(all.or(one.unwrap_or_default())),
+                })
+        };
+        Self::read_with(path, parse).ok()
     }
 
     fn read_with(
