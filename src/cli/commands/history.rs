@@ -2,7 +2,7 @@
 
 use quarry_core::primitives::{Amount, unix_now};
 use quarry_core::util::format::{count, duration};
-use quarry_core::util::input::quoted;
+use quarry_core::util::input::{quoted, trim};
 use quarry_node::rpc::results::{
     Direction, ListPayments, PaymentEntry, PaymentState, RewardTotals,
 };
@@ -94,7 +94,7 @@ fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> String {
     let id = payment
         .id
         .as_ref()
-        .map(|id| format!("  ID {}", quoted(id)))
+        .map(|id| format!("  ID {}", quoted(trim(id))))
         .unwrap_or_default();
     format!("{what}{fee}, {age} ago: {state}\n  {txid}{id}")
 }
