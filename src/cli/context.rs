@@ -319,8 +319,8 @@ fn read_despite(
 ) -> CliResult<NodeSettings> {
     let failure = || CliError::Failure(error.to_owned());
     let valid = NodeSettings::read_valid_lines(file).ok_or_else(failure)?;
-    let chain = global.chain.as_ref().or(valid.chain.as_ref());
-    let spec = datadir.chain(chain.map(String::as_str)).ok();
+    let chain = global.chain.as_deref().or(valid.chain.as_deref());
+    let spec = datadir.chain(chain).ok();
     let selected = spec.map(|spec| datadir.in_use_for(&spec).network(&spec));
     if global.chain.is_none()
         && let Some(hint) = super::occupant::network_hint(datadir, selected.as_ref())

@@ -27,8 +27,8 @@ pub(crate) struct SendArgs {
     /// Return only when the payment has N confirmations, and fail if it is lost [default N: 1]
     #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "1", value_parser = super::one_or_more::<NonZeroU32>)]
     pub(crate) wait: Option<NonZeroU32>,
-    /// Pay only once for this key, such as an order number; a repeat prints the first receipt
-    #[arg(long, value_name = "KEY", value_parser = quarry_node::node::check_payment_id)]
+    /// Pay only once for this ID, such as an order number; a repeat prints the first receipt
+    #[arg(long, value_name = "ID", value_parser = quarry_node::node::check_payment_id)]
     pub(crate) id: Option<String>,
 }
 
