@@ -37,7 +37,7 @@ struct StoredLab {
 
 /// The sample is the latest release.
 fn archives() -> Vec<PathBuf> {
-    release_files(sized("datadir-db77eff", "datadir-"))
+    release_files(sized("datadir-e11c516", "datadir-"))
 }
 
 #[test]
