@@ -52,3 +52,4 @@ pub use template::{
     CoinbaseReserve, Template, TemplateError, build_template, build_template_blocking,
     build_template_with_reserve_blocking,
 };
+pub(crate) use template_updater::external_fee_interval;

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
+use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, PubkeyHash};
 use quarry_core::util::log;
 use tokio::sync::watch;
@@ -26,13 +27,22 @@ const SLOW_BLOCK: Duration = Duration::from_secs(1);
 /// Hashes per second assumed until a rate has been measured; roughly a few CPU cores.
 const ASSUMED_RATE: f64 = 1e8;
 
+/// Minimum template age before a mempool change gives external miners new work, over Stratum or a
+/// long poll: a tenth of the target spacing, in whole seconds from 1 to 10.
+///
+/// A longer interval makes more transactions miss the next block. A shorter one costs more
+/// templates and messages, and pushes jobs that miners still use out of Stratum's `MAX_JOBS`.
+pub(crate) fn external_fee_interval(spec: &ChainSpec) -> Duration {
+    Duration::from_secs((spec.target_spacing / 10).clamp(1, 10).into())
+}
+
 /// The receivers of templates.
 pub(super) trait Miners {
     /// Names the miners in the log.
     const NAME: &'static str;
-    /// Minimum template age before a mempool change causes a new template.
-    const FEE_INTERVAL: Duration;
 
+    /// Minimum template age before a mempool change causes a new template.
+    fn fee_interval(spec: &ChainSpec) -> Duration;
     /// The coinbase's recipient, or `None` while the miners want no work.
     fn payout(&self) -> Option<PubkeyHash>;
     /// Hashes per second, or 0 if that is unknown.
@@ -174,7 +184,7 @@ impl<M: Miners> TemplateUpdater<M> {
         }
         if self.pending.is_none()
             && self.rejected_tip != Some(current.parent())
-            && age >= M::FEE_INTERVAL
+            && age >= M::fee_interval(self.chain.spec())
             && self.mempool_changed.has_changed().unwrap_or(false)
         {
             self.request();
@@ -248,10 +258,21 @@ fn is_slow_block(template: &Template, rate: f64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use quarry_core::consensus::{ChainSpec, HeaderChain};
+    use quarry_core::consensus::HeaderChain;
     use quarry_core::primitives::CompactTarget;
 
     use super::*;
+
+    #[test]
+    fn external_fee_interval_is_a_tenth_of_the_spacing_from_one_to_ten_seconds() {
+        for (target_spacing, seconds) in [(1, 1), (10, 1), (19, 1), (60, 6), (100, 10), (600, 10)] {
+            let spec = ChainSpec {
+                target_spacing,
+                ..ChainSpec::dev()
+            };
+            assert_eq!(external_fee_interval(&spec), Duration::from_secs(seconds));
+        }
+    }
 
     #[test]
     fn an_easier_target_is_urgent_and_fees_are_not() {

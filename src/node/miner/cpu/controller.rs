@@ -15,6 +15,7 @@ use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, BlockHeader, PubkeyHash};
 use quarry_core::util::log;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -166,7 +167,10 @@ struct MiningThreads {
 
 impl Miners for MiningThreads {
     const NAME: &'static str = "the CPU miner";
-    const FEE_INTERVAL: Duration = Duration::ZERO;
+
+    fn fee_interval(_spec: &ChainSpec) -> Duration {
+        Duration::ZERO
+    }
 
     fn payout(&self) -> Option<PubkeyHash> {
         self.payout.filter(|_| self.shared.wants_work())

@@ -4,9 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, PubkeyHash};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::interval;
 use tokio_util::sync::CancellationToken;
 
 use super::jobs::Work;
@@ -14,7 +15,7 @@ use super::stats::Stats;
 use crate::chain::{ChainHandle, Clock};
 use crate::mempool::MempoolHandle;
 use crate::miner::template::Template;
-use crate::miner::template_updater::{Miners, TemplateUpdater};
+use crate::miner::template_updater::{Miners, TemplateUpdater, external_fee_interval};
 
 /// Interval at which the mempool and the clock are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,8 +40,10 @@ pub(super) struct JobSource {
 
 impl Miners for JobSource {
     const NAME: &'static str = "external miners";
-    /// Each job costs one message per miner.
-    const FEE_INTERVAL: Duration = Duration::from_secs(10);
+
+    fn fee_interval(spec: &ChainSpec) -> Duration {
+        external_fee_interval(spec)
+    }
 
     fn payout(&self) -> Option<PubkeyHash> {
         self.enabled.borrow().then_some(UNUSED_PAYOUT)
@@ -82,13 +85,14 @@ impl JobSource {
         let (mut tip_changes, mut enabled) =
             (self.chain.events().tip_changes(), self.enabled.clone());
         let mut templates = self.into_updater();
+        // The ticks restart after each step that can publish a job. On a fixed schedule, a job would
+        // be just short of the fee interval at its tick, and transactions would wait for the next.
         let mut ticks = interval(POLL_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 () = cancel.cancelled() => return,
                 Ok(()) = tip_changes.changed() => templates.follow_tip(),
-                () = templates.complete_selection() => {}
+                () = templates.complete_selection() => ticks.reset(),
                 Some(tip) = rejected.recv() => {
                     templates.on_rejected(tip);
                     templates.request();
@@ -98,7 +102,10 @@ impl JobSource {
                     Ok(()) => templates.withdraw(),
                     Err(_) => return,
                 },
-                _ = ticks.tick() => templates.refresh(),
+                _ = ticks.tick() => {
+                    templates.refresh();
+                    ticks.reset();
+                }
             }
         }
     }

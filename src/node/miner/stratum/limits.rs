@@ -42,9 +42,9 @@ pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Interval at which a connection checks its timeouts and vardiff.
 pub(super) const TICK: Duration = Duration::from_secs(5);
 /// Jobs kept per connection and tip (current and previous), which bounds the templates held in
-/// memory. Shares for older jobs are stale. Fee and time updates create at most one job per 10 s,
-/// so even with difficulty changes this covers minutes, longer than any miner stays on a job.
-pub(super) const MAX_JOBS: usize = 32;
+/// memory. Shares for older jobs are stale. Some miners stay on a job for a minute. That is up to
+/// 60 fee updates, and the rest is for time updates and difficulty changes.
+pub(super) const MAX_JOBS: usize = 80;
 /// Share hashes kept per connection and tip (current and previous) for duplicate detection: about
 /// half a megabyte, or half an hour at the highest sustained share rate. Further shares are
 /// rejected until the tip changes, unless they solve a block.

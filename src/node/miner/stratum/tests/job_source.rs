@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use quarry_core::consensus::ChainSpec;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
@@ -102,6 +103,26 @@ fn fast_blocks_wait_for_mempool_selection() {
     drop(held);
     let full = running.next().unwrap();
     assert_eq!(full.template.transactions()[0].txid, tx.txid());
+}
+
+#[test]
+fn transaction_reaches_a_job_after_a_second_if_blocks_take_ten() {
+    let node = Node::with_spec(ChainSpec {
+        name: "unit".into(),
+        coinbase_maturity: 1,
+        target_spacing: 10,
+        ..ChainSpec::regtest()
+    });
+    let tx = node.spendable_tx();
+    let started = Instant::now();
+    let mut running = Running::start(&node);
+    assert!(running.next().unwrap().template.transactions().is_empty());
+    node.submit_tx(&tx);
+    let work = running.next().unwrap();
+    assert_eq!(work.template.transactions()[0].txid, tx.txid());
+    // The upper bound allows for a slow machine.
+    let expected = Duration::from_secs(1)..Duration::from_secs(10);
+    assert!(expected.contains(&started.elapsed()));
 }
 
 // A miner that connects during initial block download must not get work on an outdated tip.

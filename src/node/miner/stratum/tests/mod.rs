@@ -16,6 +16,7 @@ use super::difficulty::Difficulty;
 use super::jobs::Work;
 use super::limits::{HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, MAX_JOBS, MAX_NAMES, MAX_REJECTIONS};
 use super::session::{Event, SessionOutput};
+use crate::miner::external_fee_interval;
 use crate::miner::template::Template;
 
 fn block_of(output: &mut SessionOutput) -> Block {
@@ -168,6 +169,18 @@ fn pause_sends_no_jobs_but_accepts_earlier_shares() {
     let spec = ChainSpec::regtest();
     rig.work(Some(work_on(&spec, parent(&spec), true)));
     assert!(rig.jobs.len() == 2 && rig.job().clean);
+}
+
+// Without `clean_jobs`, some miners stay on a job for a minute.
+#[test]
+fn job_stays_valid_through_a_minute_of_fee_updates() {
+    let spec = ChainSpec::regtest();
+    let mut rig = Rig::mining();
+    let (first, share) = (rig.job().id, rig.good());
+    for _ in 0..60 / external_fee_interval(&ChainSpec::dev()).as_secs() {
+        rig.work(Some(work_on(&spec, parent(&spec), false)));
+    }
+    assert_eq!(rig.send_to("worker", &first, share)["result"], true);
 }
 
 #[test]

@@ -11,11 +11,13 @@ use std::time::Duration;
 use quarry_core::consensus::{ChainSpec, RuleError};
 use quarry_core::primitives::{Block, BlockHash, Encode, PubkeyHash, Txid};
 use serde_json::{Map, Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::{EMPTY_BLOCK, decode_prefix};
 use crate::chain::ProposalError;
-use crate::miner::{CoinbaseReserve, Template, build_template_with_reserve_blocking};
+use crate::miner::{
+    CoinbaseReserve, Template, build_template_with_reserve_blocking, external_fee_interval,
+};
 use crate::rpc::context::{MAX_LONG_POLLS, RpcContext};
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::core_types;
@@ -23,10 +25,6 @@ use crate::rpc::schema::method::{Call, RpcResult};
 
 /// Maximum duration of a long poll, so that a vanished client cannot hold its permit forever.
 const LONG_POLL_TIME: Duration = Duration::from_secs(10 * 60);
-/// Mempool changes alone end a long poll only after this long, as in Bitcoin Core.
-const TRANSACTIONS_WAIT: Duration = Duration::from_secs(60);
-/// Interval at which the mempool is checked after [`TRANSACTIONS_WAIT`].
-const TRANSACTIONS_STEP: Duration = Duration::from_secs(10);
 /// Template lifetime in seconds, unless the target changes sooner.
 const EXPIRES: u64 = 120;
 /// Weight units per non-witness byte (BIP141).
@@ -179,7 +177,7 @@ fn read_long_poll_id(id: &str) -> Option<(BlockHash, u64)> {
 }
 
 /// Waits until the template with this ID is outdated: immediately on a new tip, or after
-/// [`TRANSACTIONS_WAIT`] on a mempool change.
+/// [`external_fee_interval`] on a mempool change. Bitcoin Core waits a minute instead.
 fn long_poll(call: &Call<'_>, id: &str) -> Result<(), RpcError> {
     let context = call.context;
     let Some((tip, changes)) = read_long_poll_id(id) else {
@@ -210,12 +208,10 @@ async fn tip_changes(context: &Arc<RpcContext>, tip: &BlockHash) {
 }
 
 async fn transactions_change(context: &Arc<RpcContext>, changes: u64) {
-    sleep(TRANSACTIONS_WAIT).await;
+    sleep(external_fee_interval(context.spec())).await;
     let mut changed = context.mempool.changed();
-    while *changed.borrow_and_update() == changes {
-        // The channel closes only at shutdown, which cancels the long poll.
-        let _ = timeout(TRANSACTIONS_STEP, changed.changed()).await;
-    }
+    // The channel closes only at shutdown, which also ends the long poll.
+    let _ = changed.wait_for(|count| *count != changes).await;
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 use std::thread;
+use std::time::{Duration, Instant};
 
 use quarry_core::consensus::height_push;
 use quarry_core::primitives::{
@@ -245,6 +246,21 @@ fn long_poll_ends_on_new_tip_or_shutdown() {
             .collect();
         assert_eq!(codes, vec![json!(-1); 9]);
     });
+}
+
+#[test]
+fn long_poll_ends_a_second_after_its_start_on_a_transaction_if_blocks_are_fast() {
+    let node = Node::like_dev();
+    let blocks = node.chain.extend(1);
+    let tx = pay(1, &[coinbase_coin(&blocks[0])], &[(1, 49 * COIN)]);
+    let id = node.call("getblocktemplate", json!([]))["longpollid"].clone();
+    node.call("sendrawtransaction", json!([hex::encode(tx.to_bytes()), 0]));
+    let started = Instant::now();
+    let template = node.call("getblocktemplate", json!([{ "longpollid": id }]));
+    assert_eq!(template["transactions"][0]["txid"], json!(tx.txid()));
+    // The upper bound allows for a slow machine.
+    let expected = Duration::from_secs(1)..Duration::from_secs(10);
+    assert!(expected.contains(&started.elapsed()));
 }
 
 // `mintime` and `maxtime` must be exactly the limits that validation enforces.
