@@ -210,11 +210,15 @@ chaos-jobs: #- Run the manual's CI recipe as COUNT (200) jobs, JOBS (8) at once,
 	@deploy/setup tests
 	QUARRY_CHAOS_COUNT=$(or $(COUNT),200) QUARRY_CHAOS_JOBS=$(or $(JOBS),8) $(TEST_CARGO) test $(TEST_BUILD) --test chaos -- --nocapture parallel_ci_jobs
 
-chaos-network: #- Random walks on node processes: SEEDS (20) of STEPS (250) from seed FIRST (1), JOBS (5) at once; LOG is the nodes' log filter
+# The arguments are the defaults of SEEDS, STEPS and JOBS, and the test's name.
+network_walk = QUARRY_CHAOS_SEEDS=$(or $(SEEDS),$(1)) QUARRY_CHAOS_STEPS=$(or $(STEPS),$(2)) QUARRY_CHAOS_FIRST=$(or $(FIRST),1) \
+  QUARRY_CHAOS_JOBS=$(or $(JOBS),$(3)) QUARRY_CHAOS_LOG='$(LOG)' \
+  $(TEST_CARGO) test $(TEST_BUILD) --test chaos -- --nocapture --include-ignored $(4)
+
+chaos-network: #- Random walks on node processes: SEEDS (20) of STEPS (250) from seed FIRST (1), JOBS (5) at once, then 5 of 30, 3 at once, on large networks; SIZE=small or large selects one part; LOG is the nodes' log filter
 	@deploy/setup tests
-	QUARRY_CHAOS_SEEDS=$(or $(SEEDS),20) QUARRY_CHAOS_STEPS=$(or $(STEPS),250) QUARRY_CHAOS_FIRST=$(or $(FIRST),1) \
-	  QUARRY_CHAOS_JOBS=$(or $(JOBS),5) QUARRY_CHAOS_LOG='$(LOG)' \
-	  $(TEST_CARGO) test $(TEST_BUILD) --test chaos -- --nocapture --test-threads 1 _walk_
+	$(if $(filter large,$(SIZE)),,$(call network_walk,20,250,5,network_walk_))
+	$(if $(filter small,$(SIZE)),,$(call network_walk,5,30,3,behind_a_firewall))
 
 # Without user namespaces, as on macOS, the walks stay on loopback.
 WALK = python3 -B tests/payments/walk.py

@@ -1,5 +1,6 @@
 //! A seeded random walk on real node processes: bursts of blocks, payments, large blocks, cuts,
-//! link shapes, invalidations, reorgs, mock times and restarts, on 3 to 8 nodes.
+//! link shapes, invalidations, reorgs, mock times and restarts. It runs on 3 to 8 nodes, and on 12
+//! to 24 ordinary peers behind a hub or in two LANs (`topology`).
 //!
 //! The seed determines the topology and the steps, but not the timing. After each step, or each
 //! group of racing steps, these invariants must hold:
@@ -28,11 +29,14 @@ mod tips;
 mod topology;
 mod walk;
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Instant;
 
-use test_support::harness;
+use test_support::harness::{self, Process};
+use test_support::namespace;
+use topology::Family;
 use walk::{Counts, Options, Outcome};
 
 /// Environment variables, with the defaults of the short run.
@@ -45,6 +49,10 @@ const JOBS: (&str, u64) = ("QUARRY_CHAOS_JOBS", 5);
 const LOG: &str = "QUARRY_CHAOS_LOG";
 /// Another binary to test, such as an older release.
 const BINARY: &str = "QUARRY_TEST_BINARY";
+/// Marks the copy of this program that runs in a network namespace.
+const INSIDE: &str = "QUARRY_CHAOS_INSIDE";
+/// That copy's exit code after a success. It would exit with 0 if it found no test to run.
+const PASSED: i32 = 42;
 
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|text| !text.is_empty())
@@ -59,14 +67,45 @@ fn setting((name, default): (&str, u64)) -> u64 {
 
 #[test]
 fn network_walk_converges_without_polls_or_penalties() {
+    let seeds = setting(FIRST)..setting(FIRST) + harness::sized(1, setting(SEEDS));
+    run_seeds(Family::Small, seeds, setting(STEPS) as usize);
+}
+
+#[test]
+fn payments_reach_every_node_behind_a_hub() {
+    run_seeds(Family::Star, 1..2, plan::OPENING_PAYMENTS);
+}
+
+#[test]
+#[ignore = "`make chaos-network` runs it"]
+fn large_networks_converge_behind_a_firewall() {
+    if variable(INSIDE).is_some() {
+        let seeds = setting(FIRST)..setting(FIRST) + setting(SEEDS);
+        run_seeds(Family::Large, seeds, setting(STEPS) as usize);
+        std::process::exit(PASSED);
+    }
+    let probe = "nft list ruleset && setpriv --regid 1 --clear-groups true";
+    let Some(mut command) = namespace::command(probe) else {
+        return harness::skipped(
+            "large networks",
+            "their firewall needs root, 'unshare', 'setpriv' and 'nft'",
+        );
+    };
+    command.arg(std::env::current_exe().expect("this program has a path"));
+    command.args(["--ignored", "--nocapture", "behind_a_firewall"]);
+    let mut copy = Process::spawn(command.env(INSIDE, "1")).without_watchdog();
+    assert_eq!(copy.wait().code(), Some(PASSED), "the walks failed");
+}
+
+fn run_seeds(family: Family, seeds: Range<u64>, steps: usize) {
     let binary = variable(BINARY);
     let options = Options {
-        steps: setting(STEPS) as usize,
+        family,
+        steps,
         are_counters_optional: binary.is_some(),
         binary: binary.as_deref().unwrap_or(harness::binary()).into(),
         log_filter: variable(LOG),
     };
-    let seeds = setting(FIRST)..setting(FIRST) + harness::sized(1, setting(SEEDS));
     let next = AtomicU64::new(seeds.start);
     let job = || {
         let claimed = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));

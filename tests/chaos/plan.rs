@@ -7,11 +7,14 @@ use test_support::rng::Rng;
 
 use crate::layout::Layout;
 use crate::step::{Pace, Removal, Shape, Step};
-use crate::topology::{Graph, Link, NodeId, Peering, Topology};
+use crate::topology::{Family, Graph, Link, NodeId, Peering, Topology};
 
 /// Coins that are set aside for large blocks, one per transaction. Each is spent once, so large
 /// blocks on different branches never conflict.
 pub const STOCK_COINS: usize = 1_000;
+/// The payments with which a walk on more than eight nodes starts. Gossip misses a peer only now and
+/// then, and among the random steps, a block often confirms a payment before the next check.
+pub const OPENING_PAYMENTS: usize = 8;
 /// Maximum steps between two checks.
 const MAX_UNCHECKED: usize = 3;
 const HOUR: i64 = 3_600;
@@ -44,10 +47,10 @@ pub struct Plan {
 type Draw = fn(&mut Plan) -> Option<Step>;
 
 impl Plan {
-    pub fn new(seed: u64) -> Self {
+    pub fn new(family: Family, seed: u64) -> Self {
         let mut rng = Rng::new(seed);
         Self {
-            layout: Layout::new(Topology::draw(seed, &mut rng)),
+            layout: Layout::new(Topology::draw(family, seed, &mut rng)),
             rng,
             number: 0,
             unchecked: 0,
@@ -80,8 +83,15 @@ impl Plan {
             (2, |plan| plan.stoppable().map(Step::Kill)),
             (24, Self::start),
         ];
+        let is_opening =
+            self.layout.topology.family != Family::Small && self.number < OPENING_PAYMENTS;
+        let draws: &[(usize, Draw)] = if is_opening {
+            &[(1, Self::payment)]
+        } else {
+            &draws
+        };
         let step = loop {
-            if let Some(step) = self.rng.weighted(&draws)(self) {
+            if let Some(step) = self.rng.weighted(draws)(self) {
                 break step;
             }
         };
@@ -349,7 +359,7 @@ mod tests {
     use super::*;
 
     fn steps(seed: u64, count: usize) -> Vec<Step> {
-        let mut plan = Plan::new(seed);
+        let mut plan = Plan::new(Family::Small, seed);
         (0..count).map(|_| plan.next_step().0).collect()
     }
 
@@ -369,7 +379,7 @@ mod tests {
 
     #[test]
     fn short_run_sends_long_bursts_along_a_line() {
-        let topology = Plan::new(crate::FIRST.1).layout.topology;
+        let topology = Plan::new(Family::Small, crate::FIRST.1).layout.topology;
         assert_eq!(topology.graph, Graph::Line);
         assert_eq!(topology.peering, Peering::Allowed);
         let mut bursts = steps(crate::FIRST.1, crate::STEPS.1 as usize);

@@ -4,6 +4,8 @@
 
 export QUARRY_CHAIN=regtest
 START=$(date +%s)
+# The first three bytes of the nodes' addresses, if they are behind a firewall.
+SUBNET=
 # Block rewards go to private key 1, which no wallet has, so a reorg never takes a wallet's funds.
 KEY=cMahea7zqjxrtgAbB7LSGbcQUr1uX1ojuat9jZodMN87JcbXMTcA
 MINER=mrCDrCybB6J1vRfbwM5hemdJz73FwDBC8r
@@ -15,10 +17,48 @@ q() { "$Q" --datadir "$D/node$1" "${@:2}"; }
 # field NAME: prints the first string with that key in the indented JSON on standard input.
 field() { awk -F '"' -v name="$1" '$2 == name && !found++ { print $4 }'; }
 
+# firewall NODE:PEER...: lets the nodes that start from now on open only these connections. A rule
+# recognises the dialer by its group ID and the listener by its address, since all dial from 127.0.0.1.
+firewall() {
+  local pair pairs=
+  if ip -o address | grep -qv ' lo '; then
+    echo "this walk adds firewall rules: run it as root under 'unshare -n'" >&2
+    return 1
+  fi
+  # Walks that run at once share the namespace, so each has a subnet and a table of its own.
+  SUBNET=127.$(($$ / 256 % 255 + 1)).$(($$ % 256))
+  for pair; do pairs+=",${pair%:*} . $SUBNET.${pair#*:}"; done
+  ip link set lo up && nft "table ip walk$SUBNET; delete table ip walk$SUBNET; table ip walk$SUBNET {
+    chain output {
+      type filter hook output priority 0
+      meta skgid . ip daddr { ${pairs#,} } accept
+      ip daddr $SUBNET.0/24 tcp flags syn / syn,ack reject with tcp reset
+    }
+  }"
+}
+
+# ban_leaves NODES: keeps all nodes but the first apart, without a firewall.
+ban_leaves() {
+  local node peer
+  for ((node = 3; node <= $1; node++)); do
+    for ((peer = 2; peer < node; peer++)); do q "$node" rpc setban "${ID[peer]}" add || return; done
+  done
+}
+
+# await_peers NODE COUNT: waits until address exchange has given a node that many peers.
+await_peers() {
+  local deadline=$((SECONDS + 100))
+  until (($(q "$1" rpc getconnectioncount) >= $2)); do
+    ((SECONDS < deadline)) || return
+    sleep 0.2
+  done
+}
+
 # up NODE FLAG...: starts a node, and sets its PID, its peer ID and its multiaddress.
 up() {
-  local file=$D/node$1/regtest/node.json
-  "$Q" --datadir "$D/node$1" up --no-mine --no-mdns --listen 127.0.0.1:0 --rpc-listen 127.0.0.1:0 \
+  local file=$D/node$1/regtest/node.json ip=127.0.0.1 program=("$Q")
+  [ -z "$SUBNET" ] || ip=$SUBNET.$1 program=(setpriv --regid "$1" --clear-groups "$Q")
+  "${program[@]}" --datadir "$D/node$1" up --no-mine --no-mdns --listen "$ip:0" --rpc-listen 127.0.0.1:0 \
     --explorer-listen 127.0.0.1:0 "${@:2}" </dev/null >>"$D/node$1.log" 2>&1 &
   PID[$1]=$!
   # A killed node leaves its file behind, with ports that another process may have by now.
@@ -27,7 +67,7 @@ up() {
     sleep 0.02
   done
   ID[$1]=$(q "$1" rpc --wait getnodeinfo | field peerid)
-  ADDR[$1]=$(grep -o '/ip4/127.0.0.1/tcp/[0-9]*' "$file" | head -n 1)/p2p/${ID[$1]}
+  ADDR[$1]=/ip4/$ip$(grep -o '/tcp/[0-9]*' "$file" | head -n 1)/p2p/${ID[$1]}
 }
 
 # allow NODE ENTRY...

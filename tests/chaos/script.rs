@@ -8,9 +8,12 @@ use std::collections::BTreeSet;
 use crate::layout::Layout;
 use crate::plan::STOCK_COINS;
 use crate::step::{Removal, Step};
-use crate::topology::{Link, NodeId, Peering, link};
+use crate::topology::{Family, Link, NodeId, Peering, Topology, link};
 
 pub const PRELUDE: &str = include_str!("prelude.sh");
+
+/// Peers with which a node's LAN counts as formed. The smallest LAN has six nodes.
+const LAN_PEERS: usize = 5;
 
 /// The name of the file in which a step saves its result.
 pub fn result_file(number: usize) -> String {
@@ -19,11 +22,23 @@ pub fn result_file(number: usize) -> String {
 
 /// Returns the commands that start, connect and fund the nodes.
 pub fn setup(layout: &Layout) -> Vec<String> {
-    let nodes = layout.topology.nodes();
+    let topology = &layout.topology;
     let start = |node| format!("q {node} create-wallet && {}", up(layout, node));
-    let mut commands: Vec<_> = nodes.clone().map(start).collect();
-    commands.extend(nodes.flat_map(|node| connect(layout, node)));
-    commands.push(format!("fund {} {STOCK_COINS}", layout.topology.size));
+    let mut commands: Vec<_> = topology.nodes().map(start).collect();
+    match topology.family {
+        Family::Small => {}
+        Family::Star => commands.push(format!("ban_leaves {}", topology.size)),
+        Family::Large => commands.insert(0, firewall(topology)),
+    }
+    commands.extend(topology.nodes().flat_map(|node| connect(layout, node)));
+    if let Some((low, high)) = topology.bridge() {
+        // A link joins the gossipsub mesh only while an end has few peers, so the bridge comes last.
+        let bridge = add_node(high, low, "add");
+        commands.retain(|command| *command != bridge);
+        commands.extend([low, high].map(|end| format!("await_peers {end} {LAN_PEERS}")));
+        commands.push(bridge);
+    }
+    commands.push(format!("fund {} {STOCK_COINS}", topology.size));
     // Leave blocks above the funding for the first reorgs and invalidations.
     commands.push(mine(1, 20));
     commands
@@ -123,6 +138,19 @@ pub fn command(layout: &Layout, number: usize, step: &Step) -> String {
 /// Returns a command that stops a node, and fails unless the node exits successfully.
 pub fn stop(node: NodeId) -> String {
     format!("q {node} stop && wait ${{PID[{node}]}}")
+}
+
+fn firewall(topology: &Topology) -> String {
+    let pairs = |node| {
+        let reached = topology
+            .nodes()
+            .filter(move |peer| *peer != node && topology.reaches(node, *peer));
+        reached.map(move |peer| format!(" {node}:{peer}"))
+    };
+    format!(
+        "firewall{}",
+        topology.nodes().flat_map(pairs).collect::<String>()
+    )
 }
 
 fn mine(node: NodeId, blocks: usize) -> String {

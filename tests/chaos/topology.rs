@@ -16,6 +16,17 @@ pub fn link(one: NodeId, other: NodeId) -> Link {
     (one.min(other), one.max(other))
 }
 
+/// The networks from which a seed draws.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Family {
+    /// 3 to 8 nodes, which all fit into one gossipsub mesh.
+    Small,
+    /// A hub whose leaves ban each other, which needs neither root nor a firewall.
+    Star,
+    /// A hub or two LANs of 12 to 24 nodes, which a firewall keeps apart.
+    Large,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Graph {
     Line,
@@ -23,6 +34,10 @@ pub enum Graph {
     Star,
     Random,
     Mesh,
+    /// Node 1 is the only node that the others can reach.
+    Hub,
+    /// The odd nodes reach each other, and so do the even nodes. The last two nodes link the LANs.
+    TwoLans,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +61,11 @@ const ROTATION: [(Graph, Peering); 8] = [
     (Graph::Mesh, Peering::Allowed),
 ];
 
+/// The size of [`Family::Star`]. In a smaller one, the hub's gossip reaches every leaf by luck.
+const STAR_SIZE: usize = 20;
+
 pub struct Topology {
+    pub family: Family,
     pub graph: Graph,
     pub peering: Peering,
     pub size: usize,
@@ -55,15 +74,27 @@ pub struct Topology {
 }
 
 impl Topology {
-    pub fn draw(seed: u64, rng: &mut Rng) -> Self {
-        let (graph, peering) = ROTATION[(seed % ROTATION.len() as u64) as usize];
-        let is_chain_of_relays = (graph, peering) == (Graph::Line, Peering::Allowed);
-        let size = rng.within(if is_chain_of_relays { 5..=8 } else { 3..=8 });
+    pub fn draw(family: Family, seed: u64, rng: &mut Rng) -> Self {
+        let (graph, peering) = match family {
+            Family::Small => ROTATION[(seed % ROTATION.len() as u64) as usize],
+            Family::Large if seed.is_multiple_of(2) => (Graph::TwoLans, Peering::Ordinary),
+            Family::Large | Family::Star => (Graph::Hub, Peering::Ordinary),
+        };
+        let size = rng.within(match (family, graph, peering) {
+            (Family::Small, Graph::Line, Peering::Allowed) => 5..=8,
+            (Family::Small, ..) => 3..=8,
+            (Family::Star, ..) => STAR_SIZE..=STAR_SIZE,
+            (Family::Large, ..) => 12..=24,
+        });
         let mut links = Vec::new();
         for node in 2..=size {
             match graph {
                 Graph::Line | Graph::Ring => links.push((node - 1, node)),
-                Graph::Star => links.push((1, node)),
+                Graph::Star | Graph::Hub => links.push((1, node)),
+                Graph::TwoLans => {
+                    let earlier = (1..node).rev().filter(|other| other % 2 == node % 2);
+                    links.extend(earlier.take(3).map(|other| (other, node)));
+                }
                 Graph::Mesh => links.extend((1..node).map(|other| (other, node))),
                 Graph::Random => {
                     // One link to an earlier node keeps the graph connected.
@@ -73,14 +104,20 @@ impl Topology {
                 }
             }
         }
-        if graph == Graph::Ring {
-            links.push((1, size));
+        match graph {
+            Graph::Ring => links.push((1, size)),
+            Graph::TwoLans => links.push((size - 1, size)),
+            _ => {}
         }
         let with_dialer = |(low, high)| {
-            let dialer = rng.weighted(&[(1, Some(low)), (1, Some(high)), (1, None)]);
+            let dialer = match family {
+                Family::Small => rng.weighted(&[(1, Some(low)), (1, Some(high)), (1, None)]),
+                Family::Star | Family::Large => Some(high),
+            };
             ((low, high), dialer)
         };
         Self {
+            family,
             graph,
             peering,
             size,
@@ -103,6 +140,20 @@ impl Topology {
 
     pub fn dials(&self, node: NodeId, peer: NodeId) -> bool {
         self.dialers[&link(node, peer)].is_none_or(|dialer| dialer == node)
+    }
+
+    /// The only link between two LANs.
+    pub fn bridge(&self) -> Option<Link> {
+        (self.graph == Graph::TwoLans).then_some((self.size - 1, self.size))
+    }
+
+    /// Whether an ordinary node can open a connection to `peer`, once it has learned the address.
+    pub fn reaches(&self, node: NodeId, peer: NodeId) -> bool {
+        match self.graph {
+            Graph::Hub => peer == 1,
+            Graph::TwoLans => node % 2 == peer % 2 || self.bridge() == Some((peer, node)),
+            _ => true,
+        }
     }
 }
 

@@ -13,8 +13,10 @@ use crate::plan::Plan;
 use crate::script;
 use crate::shell::{Exit, Shell};
 use crate::step::{Pace, Removal, Step};
+use crate::topology::Family;
 
 pub struct Options {
+    pub family: Family,
     pub steps: usize,
     pub binary: PathBuf,
     /// Whether the binary may lack the counters of polls and penalties.
@@ -73,7 +75,7 @@ impl Walk {
     fn new(seed: u64, dir: &Path, options: &Options) -> Self {
         Self {
             dir: dir.to_owned(),
-            plan: Plan::new(seed),
+            plan: Plan::new(options.family, seed),
             shell: Shell::new(&options.binary, dir, options.log_filter.as_deref()),
             observer: Observer::new(dir, options.are_counters_optional),
             convergence: Convergence::new(),
@@ -114,7 +116,10 @@ impl Walk {
         }
         let step = self.plan.tie_break();
         self.take(step, Pace::Checked)?;
-        sleep(COUNTER_DELAY);
+        // The star is a quick test of payments, and leaves late counters to the other walks.
+        if self.plan.layout.topology.family != Family::Star {
+            sleep(COUNTER_DELAY);
+        }
         let chains = self.check()?.chains;
         if chains.values().any(|view| view.tip != chains[&1].tip) {
             return Err("the intact network has several tips".to_owned());
@@ -205,11 +210,17 @@ impl Walk {
     fn report(&self, seed: u64, error: &str) -> String {
         let (commands, step) = (self.shell.transcript(), self.plan.number);
         fs::write(self.dir.join("steps.sh"), commands).expect("the directory is writable");
+        let walk = |size| format!("chaos-network SIZE={size} FIRST={seed} SEEDS=1 STEPS={step}");
+        let task = match self.plan.layout.topology.family {
+            Family::Small => walk("small"),
+            Family::Star => "suite SUITE=chaos ARGS=behind_a_hub".to_owned(),
+            Family::Large => walk("large"),
+        };
         format!(
             "# The commands of seed {seed}, for Bash. They leave the nodes running.\n{commands}\n\
              seed {seed} failed at step {step}: {error}\n{}\n\
              The node logs and these commands (steps.sh) are in {}\n\
-             To repeat the walk: make chaos-network FIRST={seed} SEEDS=1 STEPS={step}",
+             To repeat the walk: make {task}",
             self.observer.describe(),
             self.dir.display(),
         )
