@@ -22,6 +22,11 @@ bench-shared-link: #- Sync from one peer and from eight behind one slow link; ne
 	$(CARGO) build --release --locked
 	unshare -rn python3 -B benches/long_chain/shared_link.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
 
+bench-shapes: #- Relay blocks and payments among 24 nodes behind a hub and on a LAN; needs nft; ARGS="--shape hub --rounds 5" selects, BINARY replaces the build, QUARRY_BITCOIND adds Bitcoin Core
+	@deploy/setup tests
+	$(if $(BINARY),,$(CARGO) build --release --locked)
+	unshare -rn python3 -B benches/long_chain/shapes.py --quarry "$(or $(BINARY),$(CARGO_TARGET_DIR)/release/quarry)" $(ARGS)
+
 bench-payments: #- Relay transactions through five nodes; QUARRY_BENCH_RATE (2000, or "most"), QUARRY_BENCH_SECONDS (60)
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench payments

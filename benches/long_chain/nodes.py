@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import IO, Any
 
 TIME_LIMIT = 3600
+# Building an opener can take longer than a call.
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def cpu_of(pid: int) -> float:
@@ -41,8 +43,7 @@ class Node:
         }
         url = f"http://127.0.0.1:{self.port}/"
         request = urllib.request.Request(url, json.dumps(calls).encode(), headers)
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(request, timeout=TIME_LIMIT) as response:
+        with OPENER.open(request, timeout=TIME_LIMIT) as response:
             answers = json.load(response, parse_float=Decimal)
         for answer in answers:
             if answer.get("error"):
