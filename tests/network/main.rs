@@ -12,4 +12,5 @@ mod peers;
 mod private_network;
 mod relay;
 mod responses;
+mod spread;
 mod transports;

@@ -14,7 +14,7 @@
 //! | `eviction` | the memory limit and the rolling minimum fee |
 //! | `reorg`, `orphanage` | transactions awaiting revalidation or a parent |
 //! | `block_assembly`, `fee_estimator` | block templates and fee estimates |
-//! | `pagination`, `short_ids` | lookups for mempool sync and compact blocks |
+//! | `pagination`, `difference`, `short_ids` | lookups for mempool sync and compact blocks |
 //! | `persist` | the format of `mempool.dat` |
 //! | `service`, `read_view` | the thread, its handle, and lookups that bypass the thread |
 //!
@@ -28,6 +28,7 @@ mod addresses;
 mod admission;
 mod block_assembly;
 mod compat;
+mod difference;
 mod entry;
 mod error;
 mod eviction;
@@ -54,6 +55,7 @@ mod tests;
 pub use addresses::AddressDelta;
 pub use admission::ChainView;
 pub use block_assembly::{TemplateTransactions, TemplateTx};
+pub(crate) use difference::Summary;
 pub use entry::{Candidate, EntryInfo, Package, TxSubmission};
 pub use error::{MempoolError, RejectClass, RejectError};
 pub use fee_estimator::{FeeEstimate, MAX_TARGET};

@@ -55,8 +55,15 @@ pub struct Page {
     pub next: Option<Cursor>,
 }
 
-/// Implements [`Pool::page`](super::Pool::page).
-pub(super) fn page(graph: &TxGraph, after: Option<Cursor>, max_bytes: u64) -> Page {
+/// Implements [`Pool::page`](super::Pool::page), for the transactions that are `selected`. Each
+/// counts as at least `min_size` bytes.
+pub(super) fn page(
+    graph: &TxGraph,
+    after: Option<Cursor>,
+    max_bytes: u64,
+    min_size: u64,
+    selected: impl Fn(&Txid) -> bool,
+) -> Page {
     let begin = after.map_or(Bound::Unbounded, |Cursor(rank)| Bound::Excluded(rank));
     let mut page = Page::default();
     let mut sent = HashSet::new();
@@ -66,14 +73,18 @@ pub(super) fn page(graph: &TxGraph, after: Option<Cursor>, max_bytes: u64) -> Pa
         .by_ancestor_score()
         .range((Bound::Unbounded, begin))
         .rev()
+        .filter(|rank| selected(&rank.txid))
     {
         let is_new = |entry: &&Entry| {
             let was_before = after.is_some_and(|Cursor(after)| entry.mining_rank() >= after);
-            !was_before && !sent.contains(&entry.txid)
+            !was_before && !sent.contains(&entry.txid) && selected(&entry.txid)
         };
         let package = graph.with_ancestors(&rank.txid);
         let package: Vec<&Entry> = package.into_iter().filter(is_new).collect();
-        let size: u64 = package.iter().map(|entry| entry.own.size).sum();
+        let size: u64 = package
+            .iter()
+            .map(|entry| entry.own.size.max(min_size))
+            .sum();
         if bytes + size > max_bytes {
             let is_too_large = page.transactions.is_empty();
             page.next = if is_too_large {

@@ -44,6 +44,15 @@ pub struct Policy {
     pub expiry: u64,
 }
 
+impl Policy {
+    /// The greatest age, in seconds, at which a transaction is downloaded from a peer. The margin
+    /// before the expiry keeps a slightly younger copy from replacing an expired one. It also keeps
+    /// a false age from evicting transactions in favour of some that vanish before they are mined.
+    pub(super) const fn max_download_age(&self) -> u64 {
+        self.expiry - self.expiry / 100
+    }
+}
+
 impl Default for Policy {
     /// The default minimum relay fee is zero, which suits a private network.
     fn default() -> Self {

@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use quarry_core::primitives::{Transaction, Txid};
 
+use super::difference::digest_term;
 use crate::events::MempoolEvent;
 
 /// The mempool's transactions as of the last published event. Clones share the same data.
@@ -15,6 +16,8 @@ pub(super) struct ReadView(Arc<RwLock<Contents>>);
 #[derive(Debug, Default)]
 struct Contents {
     all: HashMap<Txid, Arc<Transaction>>,
+    /// The digest of `all`.
+    digest: u64,
     /// Local transactions that have not been sent to any peer.
     unbroadcast: HashSet<Txid>,
 }
@@ -31,6 +34,10 @@ impl ReadView {
 
     pub(super) fn get(&self, txid: &Txid) -> Option<Arc<Transaction>> {
         self.read().all.get(txid).cloned()
+    }
+
+    pub(super) fn digest(&self) -> u64 {
+        self.read().digest
     }
 
     pub(super) fn with_unbroadcast<T>(&self, read: impl FnOnce(&HashSet<Txid>) -> T) -> T {
@@ -61,13 +68,17 @@ impl ReadView {
                     relay,
                     ..
                 } => {
-                    contents.all.insert(*txid, Arc::clone(tx));
+                    if contents.all.insert(*txid, Arc::clone(tx)).is_none() {
+                        contents.digest = contents.digest.wrapping_add(digest_term(txid));
+                    }
                     if *local && *relay {
                         contents.unbroadcast.insert(*txid);
                     }
                 }
                 MempoolEvent::Removed { txid, .. } => {
-                    contents.all.remove(txid);
+                    if contents.all.remove(txid).is_some() {
+                        contents.digest = contents.digest.wrapping_sub(digest_term(txid));
+                    }
                     contents.unbroadcast.remove(txid);
                 }
             }

@@ -1,12 +1,12 @@
 //! The resources that all drivers share, and the effects by which they notify each other.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::request_response::{OutboundRequestId, ResponseChannel};
 use libp2p::{PeerId, Swarm};
-use quarry_core::primitives::{BlockHash, ChainId, Encode};
+use quarry_core::primitives::{BlockHash, ChainId, Encode, SHORT_ID_LEN};
 use quarry_core::util::log;
 use quarry_core::util::{LogLimiter, millis};
 use tokio::task::JoinSet;
@@ -23,7 +23,9 @@ use super::timer::Clock;
 use super::{Config, Counters};
 use crate::chain::ChainHandle;
 use crate::mempool::MempoolHandle;
-use crate::wire::{CompactBlock, HintedBlock, Protocol, Request, Response, Status};
+use crate::wire::{
+    CompactBlock, Extension, HintedBlock, MempoolCursor, Protocol, Request, Response, Status,
+};
 
 /// The purpose of an outbound request, which selects the component that gets its response.
 #[derive(Debug, Clone, Copy)]
@@ -33,6 +35,8 @@ pub(crate) enum Outgoing {
     /// Missing transactions of a compact block.
     BlockTransactions(ReconstructionId),
     Mempool,
+    /// The transactions that we lack of a page, and the cursor of the following page.
+    MempoolTransactions(Option<MempoolCursor>),
     Addresses,
 }
 
@@ -174,6 +178,14 @@ impl Context {
         self.peers.get(id).is_some_and(is_chosen) || self.is_allowed(id)
     }
 
+    /// The peers to which gossipsub forwards blocks at once: the mesh, and the allowed peers.
+    pub(crate) fn block_recipients(&self) -> HashSet<PeerId> {
+        let (gossip, topic) = (&self.swarm.behaviour().gossip, self.topics.blocks.hash());
+        let connected = self.peers.iter().map(|(id, _)| id);
+        let allowed = connected.filter(|id| self.is_allowed(id));
+        gossip.mesh_peers(&topic).chain(allowed).copied().collect()
+    }
+
     /// Whether the rate limit allows another log line that a remote peer has triggered.
     pub(crate) fn may_log(&mut self) -> bool {
         self.log_limiter.allows(millis(self.clock.now()))
@@ -197,22 +209,15 @@ impl Context {
 
     /// Sends a request to a connected peer.
     pub(crate) fn send_request(&mut self, peer: PeerId, request: Request, purpose: Outgoing) {
-        self.send_versioned(peer, request, Version::V1, purpose);
+        self.send_envelope(peer, Envelope::new(request, Version::V1), purpose);
     }
 
-    /// Like [`Self::send_request`], in a given version of the request's protocol.
-    pub(crate) fn send_versioned(
-        &mut self,
-        peer: PeerId,
-        request: Request,
-        version: Version,
-        purpose: Outgoing,
-    ) {
-        let protocol = request.protocol();
+    /// Like [`Self::send_request`], with an extension or in another version of the protocol.
+    pub(crate) fn send_envelope(&mut self, peer: PeerId, envelope: Envelope, purpose: Outgoing) {
+        let (protocol, version) = (envelope.request.protocol(), envelope.version);
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.sent += 1;
         }
-        let envelope = Envelope::new(request, version);
         let open = OpenRequest {
             peer,
             purpose,
@@ -293,16 +298,17 @@ impl Context {
         }
     }
 
-    pub(crate) fn own_status(&self) -> Status {
+    pub(crate) fn own_status(&self) -> (Status, Extension) {
         let tip = self.chain.reader().tip();
-        Status {
+        let status = Status {
             chain_id: self.network.chain_id,
             genesis: self.network.genesis,
             best_hash: tip.hash,
             best_height: tip.height,
             total_work: tip.chainwork,
             agent: self.config.agent.clone(),
-        }
+        };
+        (status, Extension::MempoolDigest(self.mempool.digest()))
     }
 
     /// Closes all connections to a peer. Cleanup happens on the resulting swarm events.
@@ -324,7 +330,11 @@ impl Context {
 /// Payload size of a response built by a background task, excluding protobuf overhead.
 pub(crate) fn response_bytes(reply: &Reply) -> usize {
     let response = match reply {
-        Reply::Message(response) => response,
+        Reply::Extended(_, Extension::Ids(txids)) => return size_of_val(txids.as_slice()),
+        Reply::Extended(_, Extension::Compact(compact)) => {
+            return compact.coinbase.encoded_len() + compact.short_ids.len() * SHORT_ID_LEN;
+        }
+        Reply::Message(response) | Reply::Extended(response, _) => response,
         Reply::HintedBlocks(hinted) => return hinted.blocks.iter().map(HintedBlock::size).sum(),
         Reply::EncodedBlocks(_, bytes) => return bytes.len(),
     };

@@ -91,6 +91,8 @@ pub(super) const SMALL_RESPONSE_BYTES: usize = 320 << 10;
 /// A peer that leaves a response unread this long may be disconnected to free memory. This is the
 /// time for two full responses at 8.3 Mbit/s.
 pub(super) const UNREAD_TIMEOUT: Duration = Duration::from_secs(10);
+/// A block up to this size is always sent in full, because a request would cost as much.
+pub(super) const TINY_BLOCK: usize = 1 << 10;
 /// Maximum gossiped blocks under validation, shared through `gossip::ValidationQuota`. Further
 /// messages are ignored, and we request headers from their sender instead.
 pub(super) const MAX_BLOCK_VALIDATIONS: usize = 128;
@@ -143,7 +145,8 @@ pub(super) fn block_transactions_quota() -> TokenBucket {
     TokenBucket::new(16, Duration::from_secs(10))
 }
 
-/// Per-peer quota for mempool pages, which are up to 1 MB each.
+/// Per-peer quota for mempool pages, which are up to 1 MB each. Requests for their IDs have a
+/// separate quota of the same size.
 pub(super) fn mempool_quota() -> TokenBucket {
     TokenBucket::new(10, Duration::from_secs(10))
 }

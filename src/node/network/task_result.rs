@@ -10,6 +10,7 @@ use libp2p::request_response::ResponseChannel;
 use quarry_core::primitives::{BlockHash, BlockHeader, Transaction};
 
 use super::peers::{Misbehavior, TargetId};
+use super::relay::Rejection;
 use super::relay::compact::ReconstructionId;
 use super::relay::gossip::Form;
 use super::req_resp::{Reply, Ticket, Upload};
@@ -19,7 +20,7 @@ use super::sync::{
 };
 use crate::chain::PreparedBlock;
 use crate::mempool::HashedTx;
-use crate::wire::{CompactBlock, MempoolCursor, Protocol};
+use crate::wire::{CompactBlock, MempoolCursor, MempoolFilter, Protocol};
 
 /// The result of a background task.
 #[derive(Debug)]
@@ -83,13 +84,10 @@ pub(crate) enum TaskResult {
         bytes: usize,
         result: BatchResult,
     },
+    /// The filter for a request of the mempool page after this cursor was built.
+    MempoolFilterBuilt(PeerId, Option<MempoolCursor>, Option<MempoolFilter>),
     /// A page of a peer's mempool was validated.
-    MempoolPageValidated {
-        source: PeerId,
-        misbehavior: Option<Misbehavior>,
-        new: Vec<Arc<Transaction>>,
-        next: Option<MempoolCursor>,
-    },
+    MempoolPageValidated(PeerId, PageResult),
     /// Our own unconfirmed transactions, for rebroadcast.
     OwnTransactions(Vec<Arc<Transaction>>),
     /// The transactions that a reorg has returned to the mempool.
@@ -139,7 +137,11 @@ pub(crate) enum AnnouncementResult {
         content: Announced,
     },
     /// A block that we already have: relay it.
-    Known(BlockHash, Form),
+    Known {
+        hash: BlockHash,
+        form: Form,
+        bytes: usize,
+    },
     /// The parent is unknown: hold the message and request headers from the sender.
     UnknownParent { parent: BlockHash, data: Vec<u8> },
     /// The block has too little work or is on an invalid chain: drop the message.
@@ -165,13 +167,23 @@ impl AnnouncementResult {
     /// The result to report to gossipsub.
     pub(crate) fn relay(&self) -> Relay {
         match self {
-            Self::NewBlock { .. } | Self::Known(..) => Relay::Accept,
+            Self::NewBlock { .. } | Self::Known { .. } => Relay::Accept,
             Self::UnknownParent { .. } | Self::Stale | Self::Future | Self::OurFault => {
                 Relay::Ignore
             }
             Self::Bad(_) => Relay::Reject,
         }
     }
+}
+
+/// The result of validating a page of a peer's mempool.
+#[derive(Debug)]
+pub(crate) struct PageResult {
+    pub(crate) misbehavior: Option<Misbehavior>,
+    /// The transactions that were added to the mempool, and are recent enough to gossip.
+    pub(crate) new: Vec<Arc<Transaction>>,
+    pub(crate) rejected: Vec<Rejection>,
+    pub(crate) next: Option<MempoolCursor>,
 }
 
 /// The result of validating a transaction batch.

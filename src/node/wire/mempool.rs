@@ -27,6 +27,7 @@ pub struct MempoolPage {
 pub(super) fn encode_request(after: Option<&MempoolCursor>) -> Vec<u8> {
     proto::MempoolRequest {
         after: cursor_bytes(after),
+        ..Default::default()
     }
     .encode_to_vec()
 }
@@ -40,7 +41,7 @@ pub(super) fn encode_response(page: &MempoolPage) -> Vec<u8> {
     proto::MempoolResponse {
         transactions: transactions.map(|one| one.to_bytes()).collect(),
         next: cursor_bytes(page.next.as_ref()),
-        rate_limited: false,
+        ..Default::default()
     }
     .encode_to_vec()
 }
@@ -110,7 +111,11 @@ mod tests {
                 }
             }
         }
-        let odd = proto::MempoolRequest { after: vec![7; 31] }.encode_to_vec();
+        let odd = proto::MempoolRequest {
+            after: vec![7; 31],
+            ..Default::default()
+        }
+        .encode_to_vec();
         assert!(Request::decode(Protocol::Mempool, &odd).is_err());
     }
 }

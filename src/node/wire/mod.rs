@@ -7,7 +7,7 @@
 //!
 //! The schema is `proto/quarry.proto`, and the size limits are in [`limits`]. Request-response
 //! messages are in `messages`, `hinted_blocks`, `block_transactions`, `mempool` and `addresses`;
-//! gossipsub messages are in `gossip`.
+//! their optional fields are in `extension`, and gossipsub messages are in `gossip`.
 
 pub mod limits;
 
@@ -15,6 +15,7 @@ mod addresses;
 mod block_transactions;
 mod compat;
 mod error;
+mod extension;
 mod fields;
 mod gossip;
 mod hinted_blocks;
@@ -25,6 +26,7 @@ mod proto;
 pub use addresses::PeerAddress;
 pub use block_transactions::BlockTransactionsRequest;
 pub use error::WireError;
+pub(crate) use extension::{Extension, MempoolFilter};
 pub use gossip::{BlockGossip, CompactBlock, decode_transaction_batch, encode_transaction_batch};
 // Public only for the fuzz targets and the integration tests.
 #[doc(hidden)]

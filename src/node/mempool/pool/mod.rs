@@ -368,7 +368,7 @@ impl Pool {
     /// the page, which may then be empty. The cost therefore depends on `max_bytes`, not on the
     /// mempool's size.
     pub fn page(&self, after: Option<Cursor>, max_bytes: u64) -> Page {
-        pagination::page(&self.graph, after, max_bytes)
+        pagination::page(&self.graph, after, max_bytes, 0, |_| true)
     }
 
     /// Selects transactions for a block within `max_bytes` and `max_sigops`, parents before

@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::chain::{ChainReader, Clock};
 use crate::mempool::addresses::AddressDelta;
 use crate::mempool::block_assembly::TemplateTransactions;
+use crate::mempool::difference::{self, Summary};
 use crate::mempool::entry::{EntryInfo, TxSubmission};
 use crate::mempool::error::RejectError;
 use crate::mempool::fee_estimator::{FeeEstimate, MAX_TARGET};
@@ -111,6 +112,8 @@ pub(in crate::mempool) enum Mode {
 /// A batch of transactions, with their txids, for the mempool thread to process.
 pub(in crate::mempool) struct BatchRequest {
     pub(in crate::mempool) submissions: Vec<(Txid, TxSubmission)>,
+    /// For how many seconds the peer has had each transaction. A missing entry means 0.
+    pub(in crate::mempool) ages: Vec<u32>,
     pub(in crate::mempool) source: TxSource,
     pub(in crate::mempool) mode: Mode,
     pub(in crate::mempool) reply: oneshot::Sender<PackageResult>,
@@ -266,6 +269,54 @@ impl MempoolHandle {
         // If the mempool has stopped, this drops the query, which ends the wait.
         let _ = self.commands.send(query).await;
         response.await.unwrap_or_default()
+    }
+
+    /// Returns the digest of all txids, without waiting for the mempool thread.
+    pub(crate) fn digest(&self) -> u64 {
+        self.read_view.digest()
+    }
+
+    /// Describes the mempool in up to `max_buckets` digests, for a peer's
+    /// [`Self::difference_blocking`]. Returns `None` once the mempool has stopped.
+    pub(crate) async fn summary(&self, max_buckets: usize) -> Option<Summary> {
+        let now = (self.clock)();
+        let (query, response) = query_command(move |pool| {
+            let min_fee_rate = pool.info(now).min_fee_rate;
+            Summary {
+                buckets: difference::buckets(pool.graph(), max_buckets, min_fee_rate),
+                min_fee_rate,
+                ages: 0..=pool.policy().max_download_age(),
+            }
+        });
+        self.commands.send(query).await.ok()?;
+        response.await.ok()
+    }
+
+    /// Returns a page of the transactions that the mempool of `other` may lack and would accept.
+    /// Each counts as at least `min_size` bytes.
+    pub(crate) fn difference_blocking(
+        &self,
+        other: Summary,
+        after: Option<Cursor>,
+        max_bytes: u64,
+        min_size: u64,
+    ) -> Page {
+        let now = (self.clock)();
+        let page = move |pool: &Pool| {
+            difference::page(pool.graph(), &other, after, max_bytes, min_size, now)
+        };
+        self.query_blocking(page).unwrap_or_default()
+    }
+
+    /// Returns those of the transactions that are in the mempool, with their ages in seconds.
+    pub(crate) fn aged_blocking(&self, txids: Vec<Txid>) -> Vec<(Arc<Transaction>, u64)> {
+        let now = (self.clock)();
+        let look_up = move |pool: &Pool| {
+            let entries = txids.iter().filter_map(|txid| pool.graph().get(txid));
+            let aged = entries.map(|entry| (Arc::clone(&entry.tx), now.saturating_sub(entry.time)));
+            aged.collect()
+        };
+        self.query_blocking(look_up).unwrap_or_default()
     }
 
     query! {
@@ -452,10 +503,25 @@ impl MempoolHandle {
         transactions: Vec<T>,
         source: TxSource,
     ) -> Vec<Result<Accepted, RejectError>> {
+        self.submit_aged(transactions, Vec::new(), source).await
+    }
+
+    /// Like [`Self::submit_many`], for transactions that a peer has had for `ages` seconds. They
+    /// expire when the peer's copies do, so that two nodes cannot keep them alive for each other.
+    pub(crate) async fn submit_aged<T: Into<Arc<Transaction>>>(
+        &self,
+        transactions: Vec<T>,
+        ages: Vec<u32>,
+        source: TxSource,
+    ) -> Vec<Result<Accepted, RejectError>> {
         let submissions = transactions
             .into_iter()
             .map(|tx| TxSubmission::new(tx.into()));
-        let (command, response, count) = submit_command(submissions.collect(), source, Mode::Each);
+        let (mut command, response, count) =
+            submit_command(submissions.collect(), source, Mode::Each);
+        if let Command::Submit(batch) = &mut command {
+            batch.ages = ages;
+        }
         // A command that cannot be sent is dropped, which ends the wait for its response.
         let _ = self.commands.send(command).await;
         let stopped = |_| PackageResult::stopped(count);
@@ -651,6 +717,7 @@ fn submit_command(
         .map(|submission| (submission.tx.txid(), submission));
     let command = Command::Submit(BatchRequest {
         submissions: submissions.collect(),
+        ages: Vec::new(),
         source,
         mode,
         reply,

@@ -246,17 +246,21 @@ impl Task {
     async fn on_submission(&mut self, submission: BatchRequest) -> Result<(), MempoolError> {
         let BatchRequest {
             submissions,
+            ages,
             source,
             mode,
             reply,
         } = submission;
         let now = (self.clock)();
         let local = source == TxSource::Local;
-        let to_item = |(txid, TxSubmission { tx, max_fee_rate })| BatchItem {
+        let max_age = self.pool.policy().max_download_age();
+        let ages = ages.into_iter().chain(std::iter::repeat(0));
+        let times = ages.map(|age| now.saturating_sub(max_age.min(age.into())));
+        let to_item = |((txid, TxSubmission { tx, max_fee_rate }), time)| BatchItem {
             txid,
             tx,
             arrival: Arrival {
-                time: now,
+                time,
                 local,
                 relay: local,
                 by_hand: local && mode != Mode::Rebroadcast,
@@ -264,7 +268,7 @@ impl Task {
                 max_fee_rate,
             },
         };
-        let items = submissions.into_iter().map(to_item).collect();
+        let items = submissions.into_iter().zip(times).map(to_item).collect();
         self.begin(items, mode, Origin::Submitted(source, reply))
             .await
     }

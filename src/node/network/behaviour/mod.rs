@@ -22,7 +22,7 @@ use super::peers::ConnectionGate;
 use super::req_resp::{Codec, Version, info};
 use super::transport::{self, Bandwidth, NetworkKey, Shaper};
 use super::{Config, NetworkError};
-use crate::network::relay::gossip::{self, MeshSize, NoIpTracking, Topics};
+use crate::network::relay::gossip::{self, Heartbeat, NoIpTracking, Topics};
 use crate::wire::Protocol;
 
 /// All protocols of the node.
@@ -125,7 +125,7 @@ fn behaviour(
     config: &Config,
     chain: &ChainId,
     key: &Keypair,
-    mesh: MeshSize,
+    heartbeat: Heartbeat,
 ) -> Result<Behaviour, NetworkError> {
     let local = PeerId::from(key.public());
     let settings = mdns::Config {
@@ -177,7 +177,7 @@ fn behaviour(
         block_transactions: requests(chain, Protocol::BlockTransactions),
         mempool: requests(chain, Protocol::Mempool),
         addresses: requests(chain, Protocol::Addresses),
-        gossip: NoIpTracking(gossip::build(&Topics::new(chain), mesh)?),
+        gossip: NoIpTracking(gossip::build(&Topics::new(chain), heartbeat)?),
     })
 }
 
@@ -187,11 +187,11 @@ pub(crate) fn build(
     chain: &ChainId,
     key: Keypair,
     network_key: Option<&NetworkKey>,
-    mesh: MeshSize,
+    heartbeat: Heartbeat,
     bandwidth: Bandwidth,
     shaper: Shaper,
 ) -> Result<Swarm<Behaviour>, NetworkError> {
-    let behaviour = behaviour(config, chain, &key, mesh)?;
+    let behaviour = behaviour(config, chain, &key, heartbeat)?;
     let transport = transport::build(&key, network_key, config.quic, bandwidth, shaper)?;
     let transport = behaviour.gate.handshakes.watch(transport);
     let swarm = SwarmBuilder::with_existing_identity(key)

@@ -103,6 +103,8 @@ pub(crate) struct Peer {
     pub(crate) kademlia: bool,
     /// Whether the peer's identify message lists version 2 of the blocks protocol.
     pub(crate) serves_hints: bool,
+    /// Whether the peer's status has a mempool digest, so that it serves the other extensions too.
+    pub(crate) serves_extensions: bool,
     /// Manual peers are exempt from connection limits and bans.
     pub(crate) manual: bool,
     /// Whether the peer has a loopback or private address.
@@ -148,6 +150,7 @@ pub(crate) struct Quotas {
     pub(crate) chain: TokenBucket,
     pub(crate) block_transactions: TokenBucket,
     pub(crate) mempool: TokenBucket,
+    pub(crate) mempool_ids: TokenBucket,
     pub(crate) addresses: TokenBucket,
     /// Gossip messages from the peer that we ignore.
     pub(crate) ignored: TokenBucket,
@@ -188,6 +191,7 @@ impl Peer {
             listens: None,
             kademlia: false,
             serves_hints: false,
+            serves_extensions: false,
             manual,
             local: ip.is_some_and(is_local),
             evicted: false,
@@ -201,6 +205,7 @@ impl Peer {
                 chain: chain_quota(),
                 block_transactions: block_transactions_quota(),
                 mempool: mempool_quota(),
+                mempool_ids: mempool_quota(),
                 addresses: addresses_quota(),
                 ignored: ignored_quota(),
             },

@@ -4,6 +4,9 @@
 //! A transaction is gossiped once, and only its originating node rebroadcasts it. After startup,
 //! IBD or a healed partition we therefore download the mempools of a few peers, page by page. A
 //! peer is queried only once it has our tip, so that both mempools build on the same blocks.
+//!
+//! Any other gap shows in the mempool digest of the peer's status, and starts a *repair*: another
+//! download from that peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,6 +29,13 @@ const QUIET_PERIOD: Duration = Duration::from_secs(2);
 /// link forever.
 const TIMEOUT_BACKOFF: Duration = Duration::from_secs(150);
 
+/// Time from the end of a download until the next repair from that peer. While transactions flow,
+/// most statuses show a difference, so this bounds the cost of repairs that find nothing.
+const REPAIR_INTERVAL: Duration = Duration::from_secs(15);
+/// No repair starts beside this many downloads, because they would fetch the same transactions. A
+/// download counts for [`REPAIR_INTERVAL`] at most, so that slow peers cannot block the others.
+const MAX_DOWNLOADS: usize = 4;
+
 /// Progress of the download of one peer's mempool.
 #[derive(Debug)]
 struct Download {
@@ -34,22 +44,32 @@ struct Download {
     next: Option<Option<MempoolCursor>>,
     /// Keeps our requests within the peer's quota.
     quota: TokenBucket,
+    started_at: Duration,
+    /// `None` until the last page has arrived, or a request has failed.
+    ended_at: Option<Duration>,
+    is_repair: bool,
 }
 
 impl Download {
     /// A download that starts at the first page.
-    fn new() -> Self {
+    fn new(now: Duration) -> Self {
         Self {
             pages: 0,
             next: Some(None),
             quota: mempool_quota().with_margin(),
+            started_at: now,
+            ended_at: None,
+            is_repair: false,
         }
     }
 
     /// Restarts from the first page.
-    fn restart(&mut self) {
-        self.pages = 0;
-        self.next = Some(None);
+    fn restart(&mut self, now: Duration, is_repair: bool) {
+        *self = Self {
+            quota: self.quota.clone(),
+            is_repair,
+            ..Self::new(now)
+        };
     }
 }
 
@@ -60,6 +80,8 @@ pub(crate) struct MempoolSync {
     downloads: BTreeMap<PeerKey, Download>,
     /// Peers whose transactions we dropped, with the time of the latest drop.
     dropped: BTreeMap<PeerKey, Duration>,
+    /// Peers whose mempool digest differs from ours: since when, and their latest digest.
+    differences: BTreeMap<PeerKey, (Duration, u64)>,
 }
 
 impl Default for MempoolSync {
@@ -68,16 +90,18 @@ impl Default for MempoolSync {
             new_peers: TokenBucket::new(PEERS_PER_PERIOD, PERIOD),
             downloads: BTreeMap::new(),
             dropped: BTreeMap::new(),
+            differences: BTreeMap::new(),
         }
     }
 }
 
 impl MempoolSync {
     /// Starts over, because any peer may have transactions that we lack. Peers whose transactions we
-    /// dropped are still queried.
+    /// dropped, or whose digest differs, are still queried.
     pub(crate) fn reset(&mut self) {
         *self = Self {
             dropped: std::mem::take(&mut self.dropped),
+            differences: std::mem::take(&mut self.differences),
             ..Self::default()
         };
     }
@@ -86,6 +110,53 @@ impl MempoolSync {
     pub(crate) fn remove_peer(&mut self, peer: PeerKey) {
         self.downloads.remove(&peer);
         self.dropped.remove(&peer);
+        self.differences.remove(&peer);
+    }
+
+    /// Records the mempool digest of a peer's status.
+    pub(crate) fn on_digest(&mut self, now: Duration, peer: PeerKey, theirs: u64, ours: u64) {
+        // A peer with an empty mempool has nothing to offer.
+        if theirs == ours || theirs == 0 {
+            self.differences.remove(&peer);
+        } else {
+            self.differences.entry(peer).or_insert((now, theirs)).1 = theirs;
+        }
+    }
+
+    /// Starts the repairs that are due, for the oldest differences first. `synced` are the peers
+    /// that have our tip, and `ours` is our digest.
+    pub(crate) fn start_repairs(&mut self, now: Duration, synced: &[PeerKey], ours: u64) {
+        // Gossip or a block has usually removed the difference within the quiet period.
+        self.differences.retain(|_, (_, theirs)| *theirs != ours);
+        let is_rested = |it: &Download| it.ended_at.is_some_and(|at| now >= at + REPAIR_INTERVAL);
+        let is_due = |peer: &PeerKey, since: Duration| {
+            now >= since + QUIET_PERIOD
+                && synced.contains(peer)
+                && self.downloads.get(peer).is_none_or(is_rested)
+        };
+        let differences = self
+            .differences
+            .iter()
+            .map(|(peer, (since, _))| (*since, *peer));
+        let mut due: Vec<_> = differences
+            .filter(|(since, peer)| is_due(peer, *since))
+            .collect();
+        due.sort_unstable();
+        let counts =
+            |it: &&Download| it.ended_at.is_none() && now < it.started_at + REPAIR_INTERVAL;
+        let running = self.downloads.values().filter(counts).count();
+        for (_, peer) in due.into_iter().take(MAX_DOWNLOADS.saturating_sub(running)) {
+            self.differences.remove(&peer);
+            let download = self.downloads.entry(peer);
+            download
+                .or_insert_with(|| Download::new(now))
+                .restart(now, true);
+        }
+    }
+
+    /// Whether only a difference of the digests has started the download from `peer`.
+    pub(crate) fn is_repair(&self, peer: PeerKey) -> bool {
+        self.downloads.get(&peer).is_some_and(|it| it.is_repair)
     }
 
     /// Records that we dropped transactions from `peer`. They will not be resent, so its mempool is
@@ -109,6 +180,7 @@ impl MempoolSync {
     pub(crate) fn has_work(&self) -> bool {
         self.downloads.is_empty()
             || !self.dropped.is_empty()
+            || !self.differences.is_empty()
             || self.downloads.values().any(|it| it.next.is_some())
     }
 
@@ -126,14 +198,14 @@ impl MempoolSync {
             if is_over {
                 downloads
                     .entry(*peer)
-                    .or_insert_with(Download::new)
-                    .restart();
+                    .or_insert_with(|| Download::new(now))
+                    .restart(now, false);
             }
             !is_over
         });
         for peer in synced.into_iter().rev() {
             if !self.downloads.contains_key(&peer) && self.new_peers.try_acquire(now, 1) {
-                self.downloads.insert(peer, Download::new());
+                self.downloads.insert(peer, Download::new(now));
             }
         }
         let mut due = Vec::new();
@@ -147,13 +219,13 @@ impl MempoolSync {
     }
 
     /// Records a received page, with the cursor of the following page if there is one.
-    pub(crate) fn on_page(&mut self, peer: PeerKey, next: Option<MempoolCursor>) {
+    pub(crate) fn on_page(&mut self, now: Duration, peer: PeerKey, next: Option<MempoolCursor>) {
         // A pending restart takes precedence over the cursor.
         if let Some(download) = self.downloads.get_mut(&peer)
-            && download.pages < MAX_PAGES
             && download.next.is_none()
         {
-            download.next = next.map(Some);
+            download.next = next.filter(|_| download.pages < MAX_PAGES).map(Some);
+            download.ended_at = download.next.is_none().then_some(now);
         }
     }
 }
@@ -172,8 +244,8 @@ mod tests {
         let first = sync.due(ms(0), synced());
         assert_eq!(first, [8, 7, 6, 5].map(|peer| (PeerKey(peer), None)));
         assert_eq!(sync.due(ms(1_000), synced()), []);
-        sync.on_page(PeerKey(7), Some([1; 32]));
-        sync.on_page(PeerKey(8), None);
+        sync.on_page(ms(1_000), PeerKey(7), Some([1; 32]));
+        sync.on_page(ms(1_000), PeerKey(8), None);
         assert_eq!(sync.due(ms(2_000), synced()), [(PeerKey(7), Some([1; 32]))]);
         assert_eq!(sync.due(ms(3_000), synced()), []);
         // The remaining peers are queried in the next period. A reset starts over.
@@ -247,6 +319,63 @@ mod tests {
         );
     }
 
+    /// A schedule whose first downloads from `count` peers have ended at time 0.
+    fn settled(count: u64) -> (MempoolSync, Vec<PeerKey>) {
+        let (mut sync, peers) = (MempoolSync::default(), (1..=count).map(PeerKey));
+        for peer in peers.clone() {
+            sync.downloads.insert(peer, Download::new(ms(0)));
+        }
+        for (peer, _) in sync.due(ms(0), peers.clone()) {
+            sync.on_page(ms(0), peer, None);
+        }
+        (sync, peers.collect())
+    }
+
+    /// The peers whose repair starts at `now`, if our digest is 1.
+    fn repairs(sync: &mut MempoolSync, now: u64, synced: &[PeerKey]) -> Vec<u64> {
+        sync.start_repairs(ms(now), synced, 1);
+        let due = sync.due(ms(now), synced.iter().copied());
+        due.into_iter().map(|(peer, _)| peer.0).collect()
+    }
+
+    #[test]
+    fn only_a_lasting_difference_on_our_tip_is_repaired() {
+        let (mut sync, peers) = settled(5);
+        // Equal; empty; equal by now; different; different on another tip.
+        for (peer, theirs, ours) in [(1, 1, 1), (2, 0, 1), (3, 1, 7), (4, 2, 1), (5, 2, 1)] {
+            sync.on_digest(ms(20_000), PeerKey(peer), theirs, ours);
+        }
+        assert!(repairs(&mut sync, 21_999, &peers).is_empty());
+        assert_eq!(repairs(&mut sync, 22_000, &peers[..4]), [4]);
+        assert_eq!(repairs(&mut sync, 23_000, &peers), [5]);
+        assert!(!sync.has_work());
+    }
+
+    #[test]
+    fn difference_during_a_download_is_repaired_after_it() {
+        let (mut sync, peers) = settled(1);
+        sync.on_digest(ms(20_000), peers[0], 2, 1);
+        assert_eq!(repairs(&mut sync, 22_000, &peers), [1]);
+        sync.on_digest(ms(23_000), peers[0], 3, 1);
+        assert!(repairs(&mut sync, 60_000, &peers).is_empty());
+        sync.on_page(ms(60_000), peers[0], None);
+        assert!(repairs(&mut sync, 74_999, &peers).is_empty());
+        assert_eq!(repairs(&mut sync, 75_000, &peers), [1]);
+    }
+
+    #[test]
+    fn silent_peers_delay_other_repairs_for_a_limited_time() {
+        let (mut sync, peers) = settled(6);
+        for peer in &peers {
+            sync.on_digest(ms(20_000), *peer, 2, 1);
+        }
+        assert_eq!(repairs(&mut sync, 22_000, &peers), [4, 3, 2, 1]);
+        sync.on_page(ms(22_100), peers[0], None);
+        assert_eq!(repairs(&mut sync, 22_500, &peers), [5]);
+        assert!(repairs(&mut sync, 36_999, &peers).is_empty());
+        assert_eq!(repairs(&mut sync, 37_000, &peers), [6]);
+    }
+
     /// A peer that always returns another cursor is cut off, and our requests stay within its
     /// quota.
     #[test]
@@ -257,7 +386,7 @@ mod tests {
         for now in (0..600_000).step_by(500) {
             for _ in sync.due(ms(now), [peer].into_iter()) {
                 times.push(now);
-                sync.on_page(peer, Some([1; 32]));
+                sync.on_page(ms(now), peer, Some([1; 32]));
             }
         }
         assert_eq!(times.len(), MAX_PAGES as usize);

@@ -6,9 +6,13 @@
 //! only the header has come, or the parent is unknown, `sync` downloads the block.
 //!
 //! `driver::transactions` sends transactions in batches, and forwards only those that the mempool
-//! accepts. `mempool_sync` fetches those that gossip has missed. [`gossip`] has what both share.
+//! accepts. `mempool_sync` fetches those that gossip has missed, except the `rejected` ones.
+//! [`gossip`] has what blocks and transactions share.
 
 pub(super) mod compact;
 pub(super) mod driver;
 pub(super) mod gossip;
 mod mempool_sync;
+mod rejected;
+
+pub(super) use rejected::Rejection;

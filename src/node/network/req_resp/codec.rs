@@ -13,7 +13,7 @@ use super::deadline::Deadline;
 use super::message::{Envelope, Received, Reply, Version};
 use super::meter::ReceivedBytes;
 use crate::network::limits::request_timeout;
-use crate::wire::{Protocol, Request, Response, WireError};
+use crate::wire::{Extension, Protocol, Request, Response, WireError};
 
 /// Growth increment of the read buffer, in bytes.
 const STEP: usize = 64 << 10;
@@ -164,9 +164,11 @@ impl request_response::Codec for Codec {
         let (limit, uncounted) = (self.protocol.max_request(), ReceivedBytes::default());
         match read_frame(io, limit, self.deadline(), &uncounted).await {
             Ok(frame) => {
-                let request = Request::decode(self.protocol, &frame);
-                let request = request.map_err(|error| error.to_string());
-                Ok(request.map(|request| Envelope::new(request, version_of(id))))
+                let envelope = Request::decode(self.protocol, &frame).and_then(|request| {
+                    let extension = Extension::of_request(self.protocol, &frame)?;
+                    Ok(Envelope::new(request, version_of(id)).with(extension))
+                });
+                Ok(envelope.map_err(|error| error.to_string()))
             }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(Err(error.to_string())),
             Err(broken) => Err(broken),
@@ -182,7 +184,11 @@ impl request_response::Codec for Codec {
         if self.protocol == Protocol::Blocks {
             return Ok(Reply::EncodedBlocks(version_of(id), frame));
         }
-        Ok(Response::decode(self.protocol, &frame)?.into())
+        let response = Response::decode(self.protocol, &frame)?;
+        Ok(match Extension::of_response(self.protocol, &frame)? {
+            Some(extension) => Reply::Extended(response, extension),
+            None => response.into(),
+        })
     }
 
     async fn write_request<T>(
@@ -196,7 +202,8 @@ impl request_response::Codec for Codec {
     {
         let envelope = request.map_err(invalid)?;
         self.response_bytes = envelope.response_bytes;
-        let chunks = vec![envelope.request.encode()];
+        let mut chunks = vec![envelope.request.encode()];
+        chunks.extend(envelope.extension.map(Extension::encode));
         write_frame(io, chunks, self.protocol.max_request(), self.deadline()).await
     }
 

@@ -19,15 +19,17 @@ use crate::network::limits::{
 };
 use crate::network::peers::{Misbehavior, Peer};
 use crate::network::relay::compact::{CompactBlocks, pick};
-use crate::network::relay::driver::mempool_sync;
+use crate::network::relay::driver::mempool_responses;
 use crate::network::req_resp::{
-    BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Reply, Ticket,
+    BudgetAction, DeferredRequest, Envelope, InboundRequests, Query, QueuedRequest, Reply, Ticket,
 };
 use crate::network::sync::PeerKey;
 use crate::network::sync::driver::block_responses;
 use crate::network::task_result::TaskResult;
 use crate::wire::limits::{MAX_BLOCK_BYTES, MAX_HEADERS};
-use crate::wire::{BlockTransactionsRequest, HeadersRequest, Protocol, Request, Response};
+use crate::wire::{
+    BlockTransactionsRequest, Extension, HeadersRequest, Protocol, Request, Response,
+};
 
 /// Consecutive rate-limited requests that count as misbehavior. Honest nodes stay within 80% of the
 /// quotas.
@@ -158,20 +160,28 @@ impl RequestServer {
         let (is_trusted, available) = (ctx.is_trusted(&peer), self.uploads.available(ctx.now()));
         ctx.tasks.spawn_blocking(move || {
             let upload = (!is_trusted).then(|| Upload::of(&query, &reader));
-            let response = match &query {
+            let response = match query {
                 _ if upload.is_some_and(|kind| !available.contains(&kind)) => {
                     Ok(Response::RateLimited.into())
                 }
-                Query::Headers(HeadersRequest { locator, stop }) => {
-                    Ok(Response::Headers(reader.headers_after(locator, stop, MAX_HEADERS)).into())
-                }
+                Query::Headers(HeadersRequest { locator, stop }) => Ok(Response::Headers(
+                    reader.headers_after(&locator, &stop, MAX_HEADERS),
+                )
+                .into()),
                 Query::Blocks(hashes, version) => {
-                    block_responses::build(&reader, hashes, *version, budget)
+                    block_responses::build(&reader, &hashes, version, budget)
                 }
+                Query::CompactBlock(hash) => block_responses::build_compact(&reader, hash, budget),
                 Query::BlockTransactions(request) => {
-                    block_transactions(&reader, in_memory.as_deref(), request).map(Reply::from)
+                    block_transactions(&reader, in_memory.as_deref(), &request).map(Reply::from)
                 }
-                Query::Mempool(after) => Ok(mempool_sync::serve(&mempool, *after, budget).into()),
+                Query::Mempool(after) => Ok(mempool_responses::page(&mempool, after, budget)),
+                Query::MempoolIds(after, filter) => {
+                    Ok(mempool_responses::ids(&mempool, after, filter))
+                }
+                Query::MempoolTransactions(txids) => {
+                    Ok(mempool_responses::transactions(&mempool, txids, budget))
+                }
             };
             match response {
                 Ok(response) => TaskResult::ResponseBuilt {
@@ -245,7 +255,7 @@ impl RequestServer {
 
 /// Applies a peer's concurrency limit and quotas to a request. Returns false if the request must be
 /// rejected as rate-limited.
-pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> bool {
+pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, envelope: &Envelope) -> bool {
     // The stream limits and the response budget still bound an allowed peer's requests.
     if ctx.is_allowed(&id) {
         return true;
@@ -254,7 +264,7 @@ pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> 
     let Some(peer) = ctx.peers.get_mut(&id) else {
         return false;
     };
-    let is_busy = match request {
+    let is_busy = match envelope.request {
         // These are served immediately and need no slot.
         Request::Status(_) | Request::Addresses(_) => false,
         Request::Headers(_)
@@ -262,7 +272,7 @@ pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> 
         | Request::BlockTransactions(_)
         | Request::Mempool(_) => peer.serving >= MAX_SERVING_PER_PEER,
     };
-    if !is_busy && admit(peer, now, request) {
+    if !is_busy && admit(peer, now, envelope) {
         peer.rate_limited = 0;
         return true;
     }
@@ -274,9 +284,17 @@ pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> 
     false
 }
 
+/// Whether to grant a peer's request for a compact block. The response is too small to pay for
+/// reading the block, so it counts as a request for block transactions.
+pub(crate) fn grants_compact_block(ctx: &mut Context, id: &PeerId) -> bool {
+    let now = ctx.now();
+    let has_quota = |peer: &mut Peer| peer.quotas.block_transactions.try_acquire(now, 1);
+    ctx.config.compact_blocks && ctx.peers.get_mut(id).is_some_and(has_quota)
+}
+
 /// Charges a request's fixed cost to the peer's quota. Returns false if the quota is exhausted.
-fn admit(peer: &mut Peer, now: Duration, request: &Request) -> bool {
-    match request {
+fn admit(peer: &mut Peer, now: Duration, envelope: &Envelope) -> bool {
+    match &envelope.request {
         Request::Status(_) => peer.quotas.status.try_acquire(now, 1),
         // Only status requests are allowed before the handshake.
         _ if peer.status.is_none() => false,
@@ -286,7 +304,10 @@ fn admit(peer: &mut Peer, now: Duration, request: &Request) -> bool {
             peer.quotas.chain.try_acquire(now, cost)
         }
         Request::BlockTransactions(_) => peer.quotas.block_transactions.try_acquire(now, 1),
-        Request::Mempool(_) => peer.quotas.mempool.try_acquire(now, 1),
+        Request::Mempool(_) => match envelope.extension {
+            Some(Extension::WantIds(_)) => peer.quotas.mempool_ids.try_acquire(now, 1),
+            _ => peer.quotas.mempool.try_acquire(now, 1),
+        },
         Request::Addresses(_) => peer.quotas.addresses.try_acquire(now, 1),
     }
 }
@@ -334,6 +355,7 @@ mod tests {
     use super::*;
     use crate::network::discovery::socket_address;
     use crate::network::peers::{Connection, PeerTable};
+    use crate::network::req_resp::Version;
     use crate::wire::Status;
     use crate::wire::limits::MAX_BLOCKS;
 
@@ -353,6 +375,7 @@ mod tests {
         peers.connect(id, connection, false);
         let peer = peers.get_mut(&id).expect("the peer is connected");
         let request = Request::Blocks(vec![BlockHash::default(); MAX_BLOCKS]);
+        let request = Envelope::new(request, Version::V1);
         assert!(
             !admit(peer, Duration::ZERO, &request),
             "no requests before the handshake"

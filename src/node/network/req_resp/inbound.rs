@@ -5,14 +5,18 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 use libp2p::request_response::{InboundRequestId, ResponseChannel};
-use quarry_core::primitives::{Block, BlockHash, BlockHeader, Decode, Encode};
+use quarry_core::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, Txid};
 
 use super::budget::{BudgetAction, ResponseBudget, SizeRange, Ticket};
 use super::message::{Reply, Version};
 use crate::network::discovery::NetGroup;
 use crate::network::sync::PeerKey;
-use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_MEMPOOL_PAGE_BYTES};
-use crate::wire::{BlockTransactionsRequest, HeadersRequest, MempoolCursor, Protocol};
+use crate::wire::limits::{
+    BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_MEMPOOL_IDS, MAX_MEMPOOL_PAGE_BYTES,
+};
+use crate::wire::{
+    BlockTransactionsRequest, HeadersRequest, MempoolCursor, MempoolFilter, Protocol,
+};
 
 /// Size of a serialized block header.
 pub(crate) const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
@@ -26,19 +30,26 @@ const BLOCK_BYTES_PER_HINT_BYTE: usize = 4;
 pub(crate) enum Query {
     Headers(HeadersRequest),
     Blocks(Vec<BlockHash>, Version),
+    /// One block, as a compact block unless it is tiny.
+    CompactBlock(BlockHash),
     /// Transactions of a block that is not under reconstruction.
     BlockTransactions(BlockTransactionsRequest),
     /// The mempool page that follows this cursor.
     Mempool(Option<MempoolCursor>),
+    /// The IDs of such a page, among the transactions that pass the filter.
+    MempoolIds(Option<MempoolCursor>, MempoolFilter),
+    MempoolTransactions(Vec<Txid>),
 }
 
 impl Query {
     pub(crate) fn protocol(&self) -> Protocol {
         match self {
             Self::Headers(_) => Protocol::Headers,
-            Self::Blocks(..) => Protocol::Blocks,
+            Self::Blocks(..) | Self::CompactBlock(_) => Protocol::Blocks,
             Self::BlockTransactions(_) => Protocol::BlockTransactions,
-            Self::Mempool(_) => Protocol::Mempool,
+            Self::Mempool(_) | Self::MempoolIds(..) | Self::MempoolTransactions(_) => {
+                Protocol::Mempool
+            }
         }
     }
 
@@ -70,7 +81,11 @@ impl Query {
                 let bytes = in_memory.map(|in_memory| transactions_size(in_memory, request));
                 SizeRange::exact(bytes.unwrap_or(block))
             }
-            Self::Mempool(_) => SizeRange::exact(MAX_MEMPOOL_PAGE_BYTES),
+            Self::CompactBlock(_) => SizeRange::exact(block),
+            Self::MempoolIds(..) => SizeRange::exact(MAX_MEMPOOL_IDS * size_of::<Txid>()),
+            Self::Mempool(_) | Self::MempoolTransactions(_) => {
+                SizeRange::exact(MAX_MEMPOOL_PAGE_BYTES)
+            }
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The messages that pass between the codec and the service.
 
 use super::meter::ReceivedBytes;
-use crate::wire::{HintedBlocks, Protocol, Request, Response};
+use crate::wire::{Extension, HintedBlocks, Protocol, Request, Response};
 
 /// The version of a request-response protocol. Only `blocks` has a second one, which adds signature
 /// hints to the response.
@@ -25,6 +25,7 @@ impl Version {
 #[derive(Debug)]
 pub(crate) struct Envelope {
     pub(crate) request: Request,
+    pub(crate) extension: Option<Extension>,
     pub(crate) version: Version,
     /// For our own requests, the codec counts the bytes of the response here.
     pub(crate) response_bytes: ReceivedBytes,
@@ -34,9 +35,14 @@ impl Envelope {
     pub(crate) fn new(request: Request, version: Version) -> Self {
         Self {
             request,
+            extension: None,
             version,
             response_bytes: ReceivedBytes::default(),
         }
+    }
+
+    pub(crate) fn with(self, extension: Option<Extension>) -> Self {
+        Self { extension, ..self }
     }
 }
 
@@ -48,6 +54,8 @@ pub(crate) type Received = Result<Envelope, String>;
 #[derive(Debug)]
 pub(crate) enum Reply {
     Message(Response),
+    /// A response with an optional field.
+    Extended(Response, Extension),
     /// A version 2 blocks response, as a server sends it.
     HintedBlocks(HintedBlocks),
     /// A blocks response as a requester receives it. It is not decoded yet, because that would
@@ -60,6 +68,9 @@ impl Reply {
     pub(super) fn into_pieces(self, protocol: Protocol) -> Vec<Vec<u8>> {
         match self {
             Self::Message(response) => response.into_pieces(protocol),
+            Self::Extended(response, extension) => {
+                vec![response.encode(protocol), extension.encode()]
+            }
             Self::HintedBlocks(response) => response.into_pieces(),
             Self::EncodedBlocks(_, bytes) => vec![bytes],
         }

@@ -30,6 +30,7 @@ impl Upload {
         };
         match query {
             Query::Blocks(hashes, _) if hashes.iter().any(is_old) => Self::OldBlocks,
+            Query::CompactBlock(hash) if is_old(hash) => Self::OldBlocks,
             Query::BlockTransactions(request) if is_old(&request.block()) => Self::OldBlocks,
             _ => Self::Recent,
         }

@@ -43,14 +43,14 @@ use crate::network::relay::driver::{
     self as relay, BlockRelay, CompactDriver, ReaddedTransactions, TransactionRelay, liveness,
 };
 use crate::network::relay::gossip::{Delivery, drain_deliveries};
-use crate::network::req_resp::driver::{RequestServer, check_limits};
+use crate::network::req_resp::driver::{RequestServer, check_limits, grants_compact_block};
 use crate::network::req_resp::{Envelope, Query, Received, Reply, Version, info};
 use crate::network::sync::driver::{self as sync, SyncDriver, startup};
-use crate::network::sync::{RequestFailure, SyncEvent};
+use crate::network::sync::{BlockValidationResult, RequestFailure, SyncEvent};
 use crate::network::task_result::TaskResult;
 use crate::network::timer::Timer;
 use crate::network::{AllowedPeer, NetworkError};
-use crate::wire::{Protocol, Request, Response};
+use crate::wire::{Extension, Protocol, Request, Response};
 
 /// Interval of peer maintenance: dials, polls and timeouts that are measured in seconds.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
@@ -133,6 +133,8 @@ impl Service {
                 }
             }
             self.apply_effects();
+            let now = self.ctx.now();
+            self.transactions.flush(&mut self.ctx, now);
             self.discovery.save_if_due(&mut self.ctx);
             self.hasten(tick.as_mut());
         }
@@ -174,6 +176,7 @@ impl Service {
                     if ctx.peers.by_key(peer).is_some_and(|id| ctx.is_allowed(&id)) {
                         self.compact.machine.refill_quota(peer);
                     }
+                    self.sync.try_compact(compact.header.hash(), None);
                     self.drive_compact(|machine, now| {
                         machine.announced(now, peer, *compact, relayed)
                     })
@@ -392,39 +395,51 @@ impl Service {
         &mut self,
         id: PeerId,
         request_id: InboundRequestId,
-        Envelope {
-            request, version, ..
-        }: Envelope,
+        envelope: Envelope,
         channel: ResponseChannel<Reply>,
     ) {
         let ctx = &mut self.ctx;
-        let protocol = request.protocol();
+        let protocol = envelope.request.protocol();
         let Some(peer) = ctx.peers.get_mut(&id) else {
             return;
         };
         peer.received += 1;
         peer.exchanges_addresses |= protocol == Protocol::Addresses;
-        if !check_limits(ctx, id, &request) {
+        if !check_limits(ctx, id, &envelope) {
             ctx.send_response(id, protocol, channel, Response::RateLimited);
             return;
         }
-        let query = match request {
-            Request::Status(status) => {
-                let own = ctx.own_status();
-                let (tip, response) = (own.best_hash, Response::Status(own));
-                ctx.send_response(id, protocol, channel, response);
+        let query = match (envelope.request, envelope.extension) {
+            (Request::Status(status), extension) => {
+                let (ours, digest) = ctx.own_status();
+                let (tip, response) = (ours.best_hash, Response::Status(ours));
+                ctx.send_response(id, protocol, channel, Reply::Extended(response, digest));
+                if let Some(extension) = &extension {
+                    self.mempool_sync.on_status(ctx, &id, extension);
+                }
                 status_exchange::on_request(ctx, &self.sync, &self.blocks, id, status, tip);
                 return;
             }
-            Request::Addresses(max) => {
+            (Request::Addresses(max), _) => {
                 let response = Response::Addresses(self.discovery.addresses_for(ctx, id, max));
                 ctx.send_response(id, protocol, channel, response);
                 return;
             }
-            Request::Headers(request) => Query::Headers(request),
-            Request::Blocks(hashes) => Query::Blocks(hashes, version),
-            Request::BlockTransactions(request) => Query::BlockTransactions(request),
-            Request::Mempool(after) => Query::Mempool(after),
+            (Request::Headers(request), _) => Query::Headers(request),
+            (Request::Blocks(hashes), Some(Extension::WantCompact))
+                if envelope.version == Version::V2 && grants_compact_block(ctx, &id) =>
+            {
+                Query::CompactBlock(hashes[0])
+            }
+            (Request::Blocks(hashes), _) => Query::Blocks(hashes, envelope.version),
+            (Request::BlockTransactions(request), _) => Query::BlockTransactions(request),
+            (Request::Mempool(after), Some(Extension::WantIds(filter))) => {
+                Query::MempoolIds(after, filter)
+            }
+            (Request::Mempool(_), Some(Extension::WantTransactions(txids))) => {
+                Query::MempoolTransactions(txids)
+            }
+            (Request::Mempool(after), _) => Query::Mempool(after),
         };
         self.server
             .serve(ctx, &self.compact.machine, id, request_id, query, channel);
@@ -439,6 +454,10 @@ impl Service {
             (Outgoing::Status, Reply::Message(Response::Status(status))) => {
                 status_exchange::on_response(ctx, &self.sync, &self.blocks, peer, status)
             }
+            (Outgoing::Status, Reply::Extended(Response::Status(status), extension)) => {
+                self.mempool_sync.on_status(ctx, &peer, &extension);
+                status_exchange::on_response(ctx, &self.sync, &self.blocks, peer, status)
+            }
             (Outgoing::Status, _) => status_exchange::on_failed(ctx, &peer),
             (Outgoing::Sync(request), reply) => self.sync.on_response(ctx, peer, request, reply),
             (
@@ -450,11 +469,9 @@ impl Service {
                 let may_wait = ctx.is_trusted(&peer) && !is_other_peer_ahead(ctx, &peer);
                 self.drive_compact(|machine, now| machine.on_not_ready(now, fill, may_wait))
             }
-            (Outgoing::Mempool, Reply::Message(Response::Mempool(page))) => {
-                mempool_sync::validate_page(ctx, peer, page)
+            (Outgoing::Mempool | Outgoing::MempoolTransactions(_), reply) => {
+                self.mempool_sync.on_response(ctx, peer, purpose, reply)
             }
-            // Rate-limited: retry later.
-            (Outgoing::Mempool, _) => self.mempool_sync.on_transactions_dropped(ctx, peer),
             (Outgoing::Addresses, Reply::Message(Response::Addresses(list))) => self
                 .discovery
                 .on_addresses(ctx, &mut self.dialing.dialer, peer, &list),
@@ -495,11 +512,11 @@ impl Service {
                 self.sync.on_request_failed(ctx, request, failure);
                 return;
             }
-            Outgoing::Mempool => {
+            Outgoing::Mempool | Outgoing::MempoolTransactions(_) => {
                 // After `ConnectionClosed`, the peer may still have another connection.
-                if is_timeout || matches!(error, OutboundFailure::ConnectionClosed) {
-                    self.mempool_sync.on_timeout(ctx, &peer);
-                }
+                let is_closed = matches!(error, OutboundFailure::ConnectionClosed);
+                self.mempool_sync
+                    .on_failed(ctx, &peer, is_timeout || is_closed);
             }
             Outgoing::Addresses => {}
             Outgoing::BlockTransactions(fill) => {
@@ -553,6 +570,9 @@ impl Service {
             } => {
                 relay::blocks::on_block_validated(ctx, source, result);
                 self.blocks.on_submitted(ctx, source, has, snapshot);
+                if result == BlockValidationResult::Accepted {
+                    self.compact.machine.on_accepted(&hash);
+                }
                 self.compact.machine.forget(&hash);
             }
             TaskResult::GossipHeaderSubmitted {
@@ -582,20 +602,18 @@ impl Service {
             } => self
                 .transactions
                 .on_batch_validated(ctx, source, &id, bytes, result),
-            TaskResult::MempoolPageValidated {
-                source,
-                misbehavior,
-                new,
-                next,
-            } => {
+            TaskResult::MempoolFilterBuilt(peer, after, filter) => {
+                mempool_sync::request_ids(ctx, peer, after, filter)
+            }
+            TaskResult::MempoolPageValidated(source, page) => {
                 let relay = &mut self.transactions;
                 self.mempool_sync
-                    .on_page_validated(ctx, relay, source, misbehavior, new, next);
+                    .on_page_validated(ctx, relay, source, page);
             }
-            TaskResult::OwnTransactions(own) => self.transactions.rebroadcast_own(ctx.now(), &own),
+            TaskResult::OwnTransactions(own) => self.transactions.rebroadcast_own(&own),
             TaskResult::Readded(transactions) => {
                 for transaction in transactions {
-                    self.transactions.announce(ctx.now(), transaction);
+                    self.transactions.announce(transaction);
                 }
             }
             TaskResult::Resolved { target, addresses } => {
@@ -629,7 +647,7 @@ impl Service {
                 NodeEvent::Chain(event) => self.on_chain_event(number, event),
                 NodeEvent::Mempool(MempoolEvent::Added {
                     tx, relay: true, ..
-                }) => self.transactions.announce(self.ctx.now(), Arc::clone(tx)),
+                }) => self.transactions.announce(Arc::clone(tx)),
                 // Other transactions from peers were relayed with their batch, and peer events are
                 // our own.
                 NodeEvent::Mempool(MempoolEvent::Added { .. } | MempoolEvent::Removed { .. })

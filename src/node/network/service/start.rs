@@ -26,7 +26,7 @@ use crate::network::controls::check_length;
 use crate::network::discovery::{PeerStore, Route, is_dialable, quic_address, socket_address};
 use crate::network::limits::COMMAND_BUFFER;
 use crate::network::peers::{Dialer, Source, load_or_create_identity};
-use crate::network::relay::gossip::MeshSize;
+use crate::network::relay::gossip::Heartbeat;
 use crate::network::sync::driver::{SnapshotSource, SyncDriver};
 use crate::network::sync::{PeerChains, SyncState};
 use crate::network::timer::Timer;
@@ -64,9 +64,9 @@ pub(crate) fn start(
     let book = PeerStore::load(&config.peers_file);
     let known = book.tried();
     let id = chain.reader().spec().chain_id();
-    let mesh = match config.controls.allowed {
-        Some(_) => MeshSize::Unused,
-        None => MeshSize::for_known_peers(book.address_book().len()),
+    let heartbeat = match config.controls.allowed {
+        Some(_) => Heartbeat::Slow,
+        None => Heartbeat::Normal,
     };
     let bandwidth = Bandwidth::default();
     let mut swarm = behaviour::build(
@@ -74,7 +74,7 @@ pub(crate) fn start(
         &id,
         key,
         network_key.as_ref(),
-        mesh,
+        heartbeat,
         bandwidth.clone(),
         shaper.clone(),
     )?;

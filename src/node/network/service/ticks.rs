@@ -17,7 +17,7 @@ use crate::network::peers::driver::{bans, connections, status_exchange};
 use crate::network::relay::compact::CompactBlocks;
 use crate::network::relay::driver::{liveness, tx_validation};
 
-/// Interval of the fast ticks, which is also the shortest delay of a transaction batch.
+/// Interval of the fast ticks.
 const TICK: Duration = Duration::from_millis(100);
 /// Interval of the ticks of a node whose allowed peers are all connected and have nothing new.
 pub(super) const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -73,7 +73,6 @@ impl Service {
 
     pub(super) fn on_tick(&mut self) {
         let now = self.ctx.now();
-        self.transactions.flush(&mut self.ctx, now);
         self.blocks.release_orphans(&mut self.ctx);
         self.report_progress(now);
         self.sync.tick(&mut self.ctx);
@@ -108,7 +107,10 @@ impl Service {
                 Outgoing::BlockTransactions(fill) => {
                     self.compact.machine.on_progress(fill, progress)
                 }
-                Outgoing::Status | Outgoing::Mempool | Outgoing::Addresses => {}
+                Outgoing::Status
+                | Outgoing::Mempool
+                | Outgoing::MempoolTransactions(_)
+                | Outgoing::Addresses => {}
             }
         }
     }
@@ -124,7 +126,7 @@ impl Service {
         connections::check_restarted(ctx, now);
         connections::close_duplicates(ctx, now);
         if !self.sync.machine.is_syncing() {
-            self.mempool_sync.request_pages(ctx, now);
+            self.mempool_sync.request_pages(ctx, &self.transactions);
             self.readded.look_up(ctx, now);
         }
         status_exchange::count_poll_discoveries(ctx, &self.blocks, now);

@@ -351,6 +351,13 @@ impl BlockSync {
         }
     }
 
+    /// Ends a request that has neither failed nor delivered a block. Returns its peer.
+    pub(super) fn withdraw(&mut self, shared: &mut Shared, id: RequestId) -> Option<PeerKey> {
+        let key = shared.requests.remove(&id)?;
+        self.on_failed(shared, id, RequestFailure::RateLimited);
+        Some(key)
+    }
+
     pub(super) fn on_response(
         &mut self,
         shared: &mut Shared,

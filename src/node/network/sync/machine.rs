@@ -195,6 +195,12 @@ impl Sync {
         }
     }
 
+    /// Ends a blocks request whose response was a compact block, and returns its peer. No new request
+    /// starts, so that the caller can first report the reconstruction.
+    pub(crate) fn on_compact_block(&mut self, request: RequestId) -> Option<PeerKey> {
+        self.blocks.withdraw(&mut self.shared, request)
+    }
+
     /// Replaces the list of blocks that are being reconstructed from compact blocks.
     pub(crate) fn set_reconstructions(
         &mut self,

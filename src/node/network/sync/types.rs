@@ -6,6 +6,7 @@ use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode, Work};
 
 use super::presync::HeadersPresync;
 use crate::chain::PreparedBlock;
+use crate::wire::CompactBlock;
 
 /// Identifies a connected peer. Keys are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -107,6 +108,8 @@ impl Download {
 #[derive(Debug)]
 pub(crate) struct BlocksResponse {
     pub(crate) blocks: Vec<Download>,
+    /// A compact block in place of `blocks`. The driver takes it out.
+    pub(crate) compact: Option<Box<CompactBlock>>,
     /// Whether the peer left this response's size out of its quota for us.
     pub(crate) is_unmetered: bool,
 }
@@ -116,6 +119,7 @@ impl BlocksResponse {
     pub(super) fn unprepared(blocks: Vec<Arc<Block>>) -> Self {
         Self {
             blocks: blocks.into_iter().map(Download::unprepared).collect(),
+            compact: None,
             is_unmetered: false,
         }
     }

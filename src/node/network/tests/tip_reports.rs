@@ -12,7 +12,7 @@ use quarry_core::primitives::Work;
 
 use super::*;
 use crate::network::behaviour::{self, BehaviourEvent};
-use crate::network::relay::gossip::MeshSize;
+use crate::network::relay::gossip::Heartbeat;
 use crate::network::transport::{Bandwidth, Shaper};
 use crate::wire::{Response, Status};
 
@@ -80,9 +80,10 @@ async fn respond_with_higher_tips(address: String, spec: ChainSpec) {
     let mut config = Config::new(dir.path(), Vec::new());
     config.mdns = false;
     let (key, shaper) = (Keypair::generate_ed25519(), Shaper::new(false));
-    let (chain_id, mesh, bandwidth) = (spec.chain_id(), MeshSize::Small, Bandwidth::default());
+    let (chain_id, heartbeat, bandwidth) =
+        (spec.chain_id(), Heartbeat::Normal, Bandwidth::default());
     let mut swarm =
-        behaviour::build(&config, &chain_id, key, None, mesh, bandwidth, shaper).unwrap();
+        behaviour::build(&config, &chain_id, key, None, heartbeat, bandwidth, shaper).unwrap();
     let address: libp2p::Multiaddr = address.parse().unwrap();
     swarm.dial(address).unwrap();
     let mut height = 0_u8;

@@ -18,7 +18,7 @@ pub const MAX_BLOCKS: usize = 256;
 pub const BLOCKS_SOFT_LIMIT: usize = 4 << 20;
 /// Maximum block size on any network, regardless of its chain spec.
 pub const MAX_BLOCK_BYTES: usize = 4_000_000;
-/// Maximum size of a block gossiped in full. Larger ones are announced as compact blocks.
+/// Maximum size of a block gossiped in full.
 pub const MAX_GOSSIP_BLOCK: usize = 64 << 10;
 /// Maximum size of a compact block: about 70,000 short IDs, more than a block can need. If a large
 /// coinbase exceeds it, only the header is announced.
@@ -43,6 +43,10 @@ pub const MAX_ADDRESS_BYTES: usize = 128;
 /// Maximum length of a user agent in bytes.
 pub const MAX_AGENT: usize = 64;
 
+/// Maximum txids in a mempool request or response: a page of the smallest ordinary transactions.
+pub(crate) const MAX_MEMPOOL_IDS: usize = 5_120;
+/// Maximum bucket digests in a mempool filter.
+pub(crate) const MAX_MEMPOOL_BUCKETS: usize = 8_192;
 /// Maximum size of a block transactions request in bytes.
 pub(super) const MAX_BLOCK_TRANSACTIONS_REQUEST: usize = 64 << 10;
 /// Length of a serialized block header in bytes.

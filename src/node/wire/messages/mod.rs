@@ -71,7 +71,8 @@ impl Protocol {
             Self::Headers => 4 << 10,
             Self::Blocks => 12 << 10,
             Self::BlockTransactions => MAX_BLOCK_TRANSACTIONS_REQUEST,
-            Self::Mempool | Self::Addresses => 64,
+            Self::Mempool => 161 << 10,
+            Self::Addresses => 64,
         }
     }
 
@@ -176,6 +177,7 @@ impl Request {
             .encode_to_vec(),
             Self::Blocks(hashes) => proto::BlocksRequest {
                 hashes: hashes.iter().map(hash_bytes).collect(),
+                ..Default::default()
             }
             .encode_to_vec(),
             Self::BlockTransactions(request) => request.encode(),
@@ -381,7 +383,7 @@ fn encode_status(status: &Status) -> proto::Status {
         best_height: status.best_height,
         total_work: status.total_work.to_be_bytes().to_vec(),
         agent: clean_agent(&status.agent),
-        rate_limited: false,
+        ..Default::default()
     }
 }
 

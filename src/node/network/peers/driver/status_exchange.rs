@@ -1,9 +1,9 @@
 //! The status protocol: the handshake, reports of our tip, and the periodic poll.
 //!
-//! Gossip can drop a block, never repeats one, and cannot carry a tip that has moved back. Each tip
-//! change therefore makes a status due to every peer, and it stays due until the peer has accepted
-//! one. A peer gets one request at a time, so the last that it receives has our current tip. The
-//! periodic poll is only a safeguard.
+//! Gossip reaches only the mesh at once, can drop a block, and cannot carry a tip that has moved
+//! back. Each tip change therefore makes a status due to every peer, and it stays due until the peer
+//! has accepted one. A peer gets one request at a time, so the last that it receives has our current
+//! tip. The periodic poll is a safeguard, and carries the digest that mempool sync compares.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::context::{Context, Effect, Outgoing};
 use crate::network::peers::{Peer, StatusRequest};
 use crate::network::relay::driver::BlockRelay;
+use crate::network::req_resp::{Envelope, Version};
 use crate::network::sync::driver::SyncDriver;
 use crate::network::sync::driver::chain_up_to;
 use crate::network::sync::{PeerStatus, SyncEvent};
@@ -25,9 +26,12 @@ use crate::wire::{Request, Status};
 /// Bounds on the interval between status polls of one peer.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(30);
-/// Statuses per [`MIN_POLL_INTERVAL`], over all peers, that report a tip which gossip has carried
-/// too. This bounds their cost in a dense network with short block intervals.
+/// Statuses per [`MIN_POLL_INTERVAL`], over all peers, that report a tip which we have also gossiped
+/// to that peer. This bounds their cost in a dense network with short block intervals.
 const GOSSIPED_TIP_REPORTS: u64 = 32;
+/// Delay before a new tip is reported to a peer outside the mesh. The block usually reaches that
+/// peer through its own mesh meanwhile, and the statuses would only compete with the gossip.
+const OUTSIDE_MESH_DELAY: Duration = Duration::from_millis(50);
 /// Delay before a status is sent again that failed or exceeded the peer's quota.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long after a poll has revealed a tip the peer may still announce it, excluding the round
@@ -69,12 +73,13 @@ impl StatusExchange {
             .collect();
         // Peers that lack our tip go first, then those that have waited longest.
         due.sort_unstable();
+        let recipients = ctx.block_recipients();
         for (_, tip_due, is_poll_due, id) in due {
             let is_allowed = ctx.is_allowed(&id);
             let has_quota = |peer: &mut Peer| is_allowed || peer.status_requests.available(now) > 0;
             if ctx.peers.get_mut(&id).is_some_and(has_quota)
                 && (is_poll_due
-                    || !relay.is_recent(&tip.hash)
+                    || !(relay.is_recent(&tip.hash) && recipients.contains(&id))
                     || self.gossiped_tip_reports.try_acquire(now, 1))
             {
                 send_status(ctx, id, tip_due.is_none());
@@ -83,9 +88,17 @@ impl StatusExchange {
     }
 }
 
-/// Makes a status due to every peer at `due`, because our tip has changed.
-pub(crate) fn on_tip_changed(ctx: &mut Context, due: Duration) {
-    for (_, peer) in ctx.peers.iter_mut() {
+/// Makes a status due to every peer, because our tip has changed. Our gossip has left at `sent_at`.
+pub(crate) fn on_tip_changed(ctx: &mut Context, sent_at: Duration) {
+    let (soon, recipients) = (ctx.now() + OUTSIDE_MESH_DELAY, ctx.block_recipients());
+    for (id, peer) in ctx.peers.iter_mut() {
+        // An early status makes a peer request the compact block, but an older peer the full one.
+        let is_urgent = peer.serves_extensions && !recipients.contains(id);
+        let due = if is_urgent {
+            sent_at.min(soon)
+        } else {
+            sent_at
+        };
         peer.tip_due = Some(peer.tip_due.map_or(due, |earlier| earlier.min(due)));
     }
 }
@@ -107,8 +120,9 @@ fn send_status(ctx: &mut Context, id: PeerId, is_poll: bool) {
         peer.next_poll = now + interval;
         peer.status_requests.try_acquire(now, 1);
     }
-    let request = Request::Status(ctx.own_status());
-    ctx.send_request(id, request, Outgoing::Status);
+    let (status, digest) = ctx.own_status();
+    let envelope = Envelope::new(Request::Status(status), Version::V1).with(Some(digest));
+    ctx.send_envelope(id, envelope, Outgoing::Status);
 }
 
 /// Handles a status that a peer has sent by itself, and that we have answered with the tip `answer`.

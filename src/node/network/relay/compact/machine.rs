@@ -108,6 +108,8 @@ struct Reconstruction {
     since: Duration,
     /// Whether the request was granted more time because its response was arriving.
     has_received: bool,
+    /// Whether the mempool lacked transactions.
+    has_requested: bool,
 }
 
 impl Reconstruction {
@@ -165,6 +167,7 @@ impl CompactBlocks {
             relayed,
             since: self.started_at(&block).unwrap_or(now),
             has_received: false,
+            has_requested: false,
         };
         self.entries.insert(fill, entry);
         Some(Action::Match { fill, key, ids })
@@ -243,7 +246,9 @@ impl CompactBlocks {
         let Some(request) = BlockTransactionsRequest::new(fill.block, indexes) else {
             return self.abandon(now, fill, header);
         };
-        self.entries.get_mut(&fill)?.state = State::Requesting(Request {
+        let entry = self.entries.get_mut(&fill)?;
+        entry.has_requested = true;
+        entry.state = State::Requesting(Request {
             header,
             found,
             stall_at: Some(now + STALL_TIMEOUT),
@@ -410,6 +415,19 @@ impl CompactBlocks {
             self.left_to_sync.push_front(hash);
         }
         Action::FetchFull { peer, header }
+    }
+
+    /// Refills the quota of the peer whose compact block became a valid block without a request.
+    /// The quota would otherwise turn a quick series of blocks into full downloads.
+    pub(crate) fn on_accepted(&mut self, hash: &BlockHash) {
+        for (fill, entry) in &self.entries {
+            if fill.block == *hash
+                && matches!(entry.state, State::Validating(_))
+                && !entry.has_requested
+            {
+                self.quotas.remove(&fill.peer);
+            }
+        }
     }
 
     /// Drops all reconstructions of a block that the chain has accepted or rejected.

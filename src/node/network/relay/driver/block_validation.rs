@@ -65,18 +65,18 @@ fn check_block_message(
     if !snapshots.should_relay(reader, &header) {
         return Ok(AnnouncementResult::Stale);
     }
-    let hash = header.hash();
+    let (hash, bytes) = (header.hash(), data.len());
     // The header may be known without the block.
     let have = reader
         .header_info(&hash)
         .is_some_and(|info| info.tx_count.is_some());
     Ok(if have {
-        AnnouncementResult::Known(hash, form)
+        AnnouncementResult::Known { hash, form, bytes }
     } else {
         AnnouncementResult::NewBlock {
             hash,
             form,
-            bytes: data.len(),
+            bytes,
             content,
         }
     })

@@ -13,7 +13,9 @@ use quarry_core::util::{TokenBucket, log};
 use super::{block_validation, count_ignored, ignore, liveness, report};
 use crate::chain::PreparedBlock;
 use crate::network::context::{Context, Effect};
-use crate::network::limits::{MAX_BLOCK_VALIDATIONS, MIN_SIDE_BLOCK_COST, side_blocks_quota};
+use crate::network::limits::{
+    MAX_BLOCK_VALIDATIONS, MIN_SIDE_BLOCK_COST, TINY_BLOCK, side_blocks_quota,
+};
 use crate::network::relay::gossip::{
     Announcement, Form, Orphan, Orphans, RecentBlocks, ValidationQuota,
 };
@@ -25,6 +27,10 @@ use crate::wire::limits::MAX_GOSSIP_BLOCK;
 
 /// Maximum blocks of a new branch that are announced along with its tip, as in Bitcoin Core.
 const MAX_ANNOUNCED_BLOCKS: usize = 8;
+
+/// Maximum bytes with which one full block is forwarded to the mesh, as for eight peers. Beyond
+/// that, we announce a compact block once we have connected the block.
+const MAX_FORWARDED_BYTES: usize = 8 * MAX_GOSSIP_BLOCK;
 
 /// Owns the state of block gossip.
 pub(crate) struct BlockRelay {
@@ -144,14 +150,17 @@ impl BlockRelay {
             return self.hold_orphan(ctx, orphan);
         }
         let announced = match &outcome {
-            AnnouncementResult::NewBlock { hash, form, .. }
-            | AnnouncementResult::Known(hash, form) => Some((*hash, *form)),
+            AnnouncementResult::NewBlock {
+                hash, form, bytes, ..
+            }
+            | AnnouncementResult::Known { hash, form, bytes } => Some((*hash, *form, *bytes)),
             _ => None,
         };
         // Each form of announcement is relayed once per block.
-        let is_first = announced.is_none_or(|(hash, form)| {
+        let is_first = announced.is_none_or(|(hash, form, bytes)| {
             liveness::clear_ungossiped_tip(ctx, hash);
-            self.recent_blocks.note(hash, form)
+            (form != Form::Whole || may_forward_in_full(ctx, bytes))
+                && self.recent_blocks.note(hash, form)
         });
         let relay = if is_first {
             outcome.relay()
@@ -168,7 +177,7 @@ impl BlockRelay {
                 self.on_new_block(ctx, source, content, is_first);
             }
             AnnouncementResult::Bad(misbehavior) => ctx.penalize(source, misbehavior),
-            AnnouncementResult::Known(..)
+            AnnouncementResult::Known { .. }
             | AnnouncementResult::UnknownParent { .. }
             | AnnouncementResult::Stale
             | AnnouncementResult::Future
@@ -329,13 +338,19 @@ impl BlockRelay {
         self.publish(ctx, announcement);
     }
 
-    /// Encodes a block in the form that its size and the rate of full blocks allow.
+    /// Encodes a block as a compact block, unless it is tiny. Allowed peers get small blocks in full,
+    /// so that a hop takes the link's latency once, whatever their mempools have.
     fn announcement(&mut self, ctx: &Context, block: &CheckedBlock) -> Announcement {
         let (now, bytes) = (ctx.now(), block.encoded_len());
         // Without a nonce, only the header is announced.
         let nonce = getrandom::u64().ok().filter(|_| ctx.config.compact_blocks);
         let recent = &mut self.recent_blocks;
-        let message = if bytes <= MAX_GOSSIP_BLOCK && recent.try_publish_in_full(now, bytes) {
+        let max_bytes = if ctx.is_restricted() || nonce.is_none() {
+            MAX_GOSSIP_BLOCK
+        } else {
+            TINY_BLOCK
+        };
+        let message = if bytes <= max_bytes && recent.try_publish_in_full(now, bytes) {
             BlockGossip::announce(block.block(), nonce)
         } else {
             BlockGossip::abbreviate(block.block(), block.txids().iter().copied(), nonce)
@@ -384,6 +399,12 @@ pub(crate) fn on_block_validated(
         }
         BlockValidationResult::UnknownParent => request_headers(ctx, source),
     }
+}
+
+/// Whether the mesh is small enough for a full block of `bytes`, as older peers publish it.
+fn may_forward_in_full(ctx: &Context, bytes: usize) -> bool {
+    let gossip = &ctx.swarm.behaviour().gossip;
+    gossip.mesh_peers(&ctx.topics.blocks.hash()).count() * bytes <= MAX_FORWARDED_BYTES
 }
 
 /// Whether sync is downloading further blocks, so that the tip is not worth announcing.

@@ -1,21 +1,27 @@
-//! Drives mempool sync: requests pages of peers' mempools, and builds pages of ours.
+//! Drives mempool sync: requests pages of peers' mempools.
+//!
+//! A page takes two requests. The first carries the digests of our mempool, and returns the IDs in
+//! the buckets that differ. The second fetches the transactions that we lack. An older peer sends
+//! the whole page instead.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::PeerId;
-use quarry_core::primitives::Transaction;
+use quarry_core::primitives::Txid;
 use quarry_core::util::log;
 
 use super::transactions::TransactionRelay;
 use super::tx_validation;
-use crate::mempool::{Cursor, MempoolHandle};
+use crate::mempool::MempoolHandle;
 use crate::network::context::{Context, Outgoing};
-use crate::network::peers::Misbehavior;
+use crate::network::relay::gossip::QUEUE_TIME;
 use crate::network::relay::mempool_sync::MempoolSync;
+use crate::network::relay::rejected::Rejected;
+use crate::network::req_resp::{Envelope, Reply, Version};
 use crate::network::sync::PeerKey;
-use crate::wire::limits::MAX_MEMPOOL_PAGE_BYTES;
-use crate::wire::{MempoolCursor, MempoolPage, Request, Response};
+use crate::network::task_result::{PageResult, TaskResult};
+use crate::wire::limits::MAX_MEMPOOL_BUCKETS;
+use crate::wire::{Extension, MempoolCursor, MempoolFilter, Request, Response};
 
 /// Maximum new transactions per page that we gossip. After a partition, other nodes may lack them;
 /// but a freshly started node should not echo a whole mempool.
@@ -25,6 +31,7 @@ const MAX_ANNOUNCED_PER_PAGE: usize = 1_000;
 #[derive(Default)]
 pub(crate) struct MempoolSyncDriver {
     schedule: MempoolSync,
+    rejected: Rejected,
 }
 
 impl MempoolSyncDriver {
@@ -48,10 +55,22 @@ impl MempoolSyncDriver {
         }
     }
 
-    /// Schedules a delayed retry of a request that got no response.
-    pub(crate) fn on_timeout(&mut self, ctx: &Context, id: &PeerId) {
+    /// Compares the mempool digest in a peer's status with ours.
+    pub(crate) fn on_status(&mut self, ctx: &mut Context, id: &PeerId, extension: &Extension) {
+        let (now, ours) = (ctx.now(), ctx.mempool.digest());
+        if let (Some(peer), Extension::MempoolDigest(theirs)) = (ctx.peers.get_mut(id), extension) {
+            peer.serves_extensions = true;
+            self.schedule.on_digest(now, peer.key, *theirs, ours);
+        }
+    }
+
+    /// Ends a download whose request has failed. If there was no response, it is retried later.
+    pub(crate) fn on_failed(&mut self, ctx: &Context, id: &PeerId, is_unanswered: bool) {
         if let Some(peer) = ctx.peers.get(id) {
-            self.schedule.on_timeout(ctx.now(), peer.key);
+            self.schedule.on_page(ctx.now(), peer.key, None);
+            if is_unanswered {
+                self.schedule.on_timeout(ctx.now(), peer.key);
+            }
         }
     }
 
@@ -60,18 +79,92 @@ impl MempoolSyncDriver {
     }
 
     /// Requests mempool pages from peers that have our tip.
-    pub(crate) fn request_pages(&mut self, ctx: &mut Context, now: Duration) {
-        let tip = ctx.chain.reader().tip().hash;
+    pub(crate) fn request_pages(&mut self, ctx: &mut Context, relay: &TransactionRelay) {
+        let (now, tip) = (ctx.now(), ctx.chain.reader().tip().hash);
         let synced = ctx.peers.iter().filter(|(_, peer)| {
             let status = peer.status.as_ref();
             status.is_some_and(|status| status.best_hash == tip)
         });
-        let due = self.schedule.due(now, synced.map(|(_, peer)| peer.key));
-        for (peer, after) in due {
-            if let Some(id) = ctx.peers.by_key(peer) {
+        let synced: Vec<_> = synced.map(|(_, peer)| peer.key).collect();
+        self.schedule
+            .start_repairs(now, &synced, ctx.mempool.digest());
+        for (key, after) in self.schedule.due(now, synced.into_iter()) {
+            let Some(id) = ctx.peers.by_key(key) else {
+                continue;
+            };
+            if ctx
+                .peers
+                .get(&id)
+                .is_some_and(|peer| peer.serves_extensions)
+            {
+                // On a slow link, recent transactions may still be queued for us.
+                let awaits_gossip = self.schedule.is_repair(key) && relay.is_receiving(now);
+                let min_age = if awaits_gossip {
+                    QUEUE_TIME
+                } else {
+                    Duration::ZERO
+                };
+                let mempool = ctx.mempool.clone();
+                ctx.tasks.spawn(async move {
+                    TaskResult::MempoolFilterBuilt(id, after, filter(mempool, min_age).await)
+                });
+            } else {
                 ctx.send_request(id, Request::Mempool(after), Outgoing::Mempool);
             }
         }
+    }
+
+    /// Handles the response to a request for a page, its IDs or its transactions.
+    pub(crate) fn on_response(
+        &mut self,
+        ctx: &mut Context,
+        id: PeerId,
+        purpose: Outgoing,
+        reply: Reply,
+    ) {
+        let (mut page, ages) = match (purpose, reply) {
+            (
+                Outgoing::Mempool,
+                Reply::Extended(Response::Mempool(page), Extension::Ids(txids)),
+            ) => {
+                return self.request_transactions(ctx, id, txids, page.next);
+            }
+            (_, Reply::Extended(Response::Mempool(page), Extension::Ages(ages))) => (page, ages),
+            (_, Reply::Message(Response::Mempool(page))) => (page, Vec::new()),
+            // Rate-limited: retry later.
+            _ => {
+                self.on_failed(ctx, &id, false);
+                return self.on_transactions_dropped(ctx, id);
+            }
+        };
+        if let Outgoing::MempoolTransactions(next) = purpose {
+            page.next = next;
+        }
+        let call = tx_validation::validate_mempool_page(ctx.mempool.clone(), id, page, ages);
+        ctx.tasks.spawn(call);
+    }
+
+    /// Requests those of a page's transactions that we lack and have not rejected.
+    fn request_transactions(
+        &mut self,
+        ctx: &mut Context,
+        id: PeerId,
+        mut txids: Vec<Txid>,
+        next: Option<MempoolCursor>,
+    ) {
+        let (tip, listed) = (ctx.chain.reader().tip().hash, txids.len());
+        let in_mempool = |txid: &Txid| ctx.mempool.get_cached(txid).is_some();
+        txids.retain(|txid| !in_mempool(txid) && !self.rejected.contains(txid, tip, in_mempool));
+        log::debug!(peer = %id, listed, wanted = txids.len(), "mempool IDs received");
+        let Some(peer) = ctx.peers.get(&id) else {
+            return;
+        };
+        if txids.is_empty() {
+            return self.schedule.on_page(ctx.now(), peer.key, next);
+        }
+        let envelope = Envelope::new(Request::Mempool(None), Version::V1);
+        let envelope = envelope.with(Some(Extension::WantTransactions(txids)));
+        ctx.send_envelope(id, envelope, Outgoing::MempoolTransactions(next));
     }
 
     /// Schedules a download of the mempool of a peer whose transactions we dropped or could not
@@ -89,44 +182,55 @@ impl MempoolSyncDriver {
         ctx: &mut Context,
         relay: &mut TransactionRelay,
         id: PeerId,
-        misbehavior: Option<Misbehavior>,
-        new: Vec<Arc<Transaction>>,
-        next: Option<MempoolCursor>,
+        page: PageResult,
     ) {
+        let PageResult {
+            misbehavior,
+            new,
+            rejected,
+            next,
+        } = page;
         log::debug!(peer = %id, new = new.len(), more = next.is_some(), "mempool page processed");
         if let Some(misbehavior) = misbehavior {
             ctx.penalize(id, misbehavior);
-            return;
+            return self.on_failed(ctx, &id, false);
         }
-        let now = ctx.now();
+        let tip = ctx.chain.reader().tip().hash;
+        let in_mempool = |txid: &Txid| ctx.mempool.get_cached(txid).is_some();
+        for rejection in &rejected {
+            self.rejected.insert(rejection, tip, in_mempool);
+        }
         for transaction in new.into_iter().take(MAX_ANNOUNCED_PER_PAGE) {
-            relay.announce(now, transaction);
+            relay.announce(transaction);
         }
         if let Some(peer) = ctx.peers.get(&id) {
-            self.schedule.on_page(peer.key, next);
+            self.schedule.on_page(ctx.now(), peer.key, next);
         }
     }
 }
 
-/// Starts validating a page of a peer's mempool.
-pub(crate) fn validate_page(ctx: &mut Context, id: PeerId, page: MempoolPage) {
-    let mempool = ctx.mempool.clone();
-    ctx.tasks
-        .spawn(tx_validation::validate_mempool_page(mempool, id, page));
+/// Describes our mempool for a peer. Returns `None` once the mempool has stopped.
+async fn filter(mempool: MempoolHandle, min_age: Duration) -> Option<MempoolFilter> {
+    let summary = mempool.summary(MAX_MEMPOOL_BUCKETS).await?;
+    let seconds = |age: u64| u32::try_from(age).unwrap_or(u32::MAX);
+    Some(MempoolFilter {
+        buckets: summary.buckets,
+        min_fee_rate: summary.min_fee_rate,
+        min_age: seconds(min_age.as_secs()),
+        max_age: seconds(*summary.ages.end()),
+    })
 }
 
-/// Builds the mempool page that follows `after`, of at most `budget` bytes. Blocking.
-pub(crate) fn serve(
-    mempool: &MempoolHandle,
+/// Requests the IDs of the page after `after`, once its `filter` is built.
+pub(crate) fn request_ids(
+    ctx: &mut Context,
+    id: PeerId,
     after: Option<MempoolCursor>,
-    budget: usize,
-) -> Response {
-    let max = u64::try_from(budget.min(MAX_MEMPOOL_PAGE_BYTES)).unwrap_or(u64::MAX);
-    let page = mempool.page_blocking(after.map(Cursor::from_bytes), max);
-    mempool.mark_broadcast(page.transactions.iter().map(|(_, tx)| tx.txid()));
-    let transactions = page.transactions.into_iter();
-    Response::Mempool(MempoolPage {
-        transactions: transactions.map(|(_, transaction)| transaction).collect(),
-        next: page.next.map(Cursor::to_bytes),
-    })
+    filter: Option<MempoolFilter>,
+) {
+    if let Some(filter) = filter.filter(|_| ctx.peers.contains(&id)) {
+        let envelope = Envelope::new(Request::Mempool(after), Version::V1);
+        let envelope = envelope.with(Some(Extension::WantIds(filter)));
+        ctx.send_envelope(id, envelope, Outgoing::Mempool);
+    }
 }

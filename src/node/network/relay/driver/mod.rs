@@ -4,6 +4,7 @@ mod block_validation;
 pub(crate) mod blocks;
 pub(crate) mod compact;
 pub(crate) mod liveness;
+pub(crate) mod mempool_responses;
 pub(crate) mod mempool_sync;
 mod readded;
 mod transactions;

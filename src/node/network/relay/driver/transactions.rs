@@ -25,12 +25,17 @@ const EARLY_REBROADCAST_DELAY: Duration = Duration::from_millis(500);
 /// Minimum interval between rebroadcasts.
 const MIN_REBROADCAST_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How long after a batch more may be queued for us: a full batch takes 2.6 s at 200 kbit/s.
+const RECEIVING_TIME: Duration = Duration::from_secs(3);
+
 /// Owns the state of transaction gossip.
 pub(crate) struct TransactionRelay {
     quota: ValidationQuota,
     /// Limits relayed batches to what a peer tolerates if it already has all of them.
     relayed: TokenBucket,
     outbox: Outbox,
+    /// Until when gossip counts as arriving.
+    receiving_until: Duration,
     rebroadcast_timer: Timer,
     last_rebroadcast: Duration,
     /// Index among our own transactions at which the next rebroadcast starts.
@@ -43,6 +48,7 @@ impl TransactionRelay {
             quota: ValidationQuota::new(MAX_TRANSACTION_BYTES, MIN_BATCH_COST),
             relayed: ignored_quota().with_margin(),
             outbox: Outbox::default(),
+            receiving_until: Duration::ZERO,
             rebroadcast_timer: Timer::new(REBROADCAST_INTERVAL),
             last_rebroadcast: Duration::ZERO,
             next_rebroadcast: 0,
@@ -55,7 +61,7 @@ impl TransactionRelay {
         self.outbox
             .retain_held(|tx| ctx.mempool.get_cached(&tx.txid()).is_some());
         if self.outbox.has_held() {
-            self.outbox.rebroadcast(ctx.now(), std::iter::empty());
+            self.outbox.rebroadcast(std::iter::empty());
         }
     }
 
@@ -67,6 +73,7 @@ impl TransactionRelay {
         id: MessageId,
         data: Vec<u8>,
     ) {
+        self.receiving_until = ctx.now() + RECEIVING_TIME;
         if self.quota.has_capacity(source, data.len()) {
             self.quota.begin(Some(source), data.len());
             let call = tx_validation::validate_batch(ctx.mempool.clone(), source, id, data);
@@ -105,7 +112,7 @@ impl TransactionRelay {
             peer.transactions_at = Some(now);
         }
         for transaction in result.left_to_announce(is_relayed) {
-            self.outbox.add(now, transaction);
+            self.outbox.add(transaction);
         }
     }
 
@@ -119,11 +126,16 @@ impl TransactionRelay {
     }
 
     /// Adds a transaction to the next outgoing batch.
-    pub(crate) fn announce(&mut self, now: Duration, transaction: Arc<Transaction>) {
-        self.outbox.add(now, transaction);
+    pub(crate) fn announce(&mut self, transaction: Arc<Transaction>) {
+        self.outbox.add(transaction);
     }
 
-    /// Whether transactions wait for their batch's delay.
+    /// Whether peers may still have gossip queued for us.
+    pub(super) fn is_receiving(&self, now: Duration) -> bool {
+        now < self.receiving_until
+    }
+
+    /// Whether transactions wait to be published.
     pub(crate) fn has_batch(&self) -> bool {
         self.outbox.has_batch()
     }
@@ -180,7 +192,7 @@ impl TransactionRelay {
     }
 
     /// Rebroadcasts our own unconfirmed transactions. `own` must list parents before children.
-    pub(crate) fn rebroadcast_own(&mut self, now: Duration, own: &[Arc<Transaction>]) {
+    pub(crate) fn rebroadcast_own(&mut self, own: &[Arc<Transaction>]) {
         let begin = if own.len() > MAX_REBROADCAST {
             self.next_rebroadcast % own.len()
         } else {
@@ -189,7 +201,7 @@ impl TransactionRelay {
         let count = own.len().min(MAX_REBROADCAST);
         self.next_rebroadcast = begin + count;
         let chosen = own.iter().cycle().skip(begin).take(count);
-        self.outbox.rebroadcast(now, chosen);
+        self.outbox.rebroadcast(chosen);
     }
 }
 
@@ -250,7 +262,7 @@ mod tests {
             .collect();
         let mut gossip = TransactionRelay::new();
         let mut repeat = |own: &[Arc<Transaction>]| -> Vec<u32> {
-            gossip.rebroadcast_own(ms(0), own);
+            gossip.rebroadcast_own(own);
             let ready = gossip.outbox.take_ready(ms(u64::MAX)).into_iter();
             let reported = ready.flat_map(|batch| batch.transactions);
             reported.map(|transaction| transaction.lock_time).collect()

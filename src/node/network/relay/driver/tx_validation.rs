@@ -10,8 +10,13 @@ use quarry_core::util::log;
 
 use crate::mempool::{Accepted, MempoolHandle, RejectError, TxSource};
 use crate::network::peers::Misbehavior;
-use crate::network::task_result::{BatchResult, Relay, TaskResult};
+use crate::network::relay::Rejection;
+use crate::network::task_result::{BatchResult, PageResult, Relay, TaskResult};
 use crate::wire::{MempoolPage, decode_transaction_batch};
+
+/// Greatest age, in seconds, at which a downloaded transaction is gossiped. Gossip carries no age, so
+/// it restarts the expiry at each node that lacks the transaction. Older ones spread by mempool sync.
+const MAX_GOSSIP_AGE: u32 = 3_600;
 
 /// Validates a gossiped transaction batch.
 ///
@@ -47,20 +52,50 @@ pub(crate) async fn validate_batch(
     }
 }
 
-/// Validates a page of a peer's mempool. As with gossip, a transaction that is invalid in any chain
-/// state is penalized.
+/// Validates a page of a peer's mempool, whose transactions have these `ages`. As with gossip, a
+/// transaction that is invalid in any chain state is penalized.
 pub(crate) async fn validate_mempool_page(
     mempool: MempoolHandle,
     source: PeerId,
     page: MempoolPage,
+    ages: Vec<u32>,
 ) -> TaskResult {
-    let result = submit(&mempool, source, page.transactions).await;
-    TaskResult::MempoolPageValidated {
-        source,
-        misbehavior: result.misbehavior,
-        new: result.new,
-        next: page.next,
+    let MempoolPage { transactions, next } = page;
+    let from = TxSource::Peer(source.to_string().into());
+    let results = mempool.submit_aged(transactions.clone(), ages.clone(), from);
+    let (mut new, mut failed) = (Vec::new(), Vec::new());
+    let ages = ages.into_iter().chain(std::iter::repeat(0));
+    for ((transaction, result), age) in transactions.into_iter().zip(results.await).zip(ages) {
+        match result {
+            Ok(accepted) if accepted.newly && age <= MAX_GOSSIP_AGE => new.push(transaction),
+            Ok(_) => {}
+            Err(error) => failed.push((transaction, error)),
+        }
     }
+    let is_invalid = failed.iter().any(|(_, error)| error.is_misbehavior());
+    let page = PageResult {
+        misbehavior: is_invalid.then_some(Misbehavior::InvalidTransaction),
+        new,
+        rejected: rejections(&mempool, failed).await,
+        next,
+    };
+    TaskResult::MempoolPageValidated(source, page)
+}
+
+/// Looks up the conflicts of rejected transactions.
+async fn rejections(
+    mempool: &MempoolHandle,
+    failed: Vec<(Arc<Transaction>, RejectError)>,
+) -> Vec<Rejection> {
+    let inputs = failed.iter().flat_map(|(tx, _)| &tx.inputs);
+    let outpoints = inputs.map(|input| input.previous_output).collect();
+    let mut spenders = mempool.spenders(outpoints).await.into_iter();
+    let describe = |(tx, error): (Arc<Transaction>, _)| Rejection {
+        txid: tx.txid(),
+        error,
+        conflict: spenders.by_ref().take(tx.inputs.len()).flatten().last(),
+    };
+    failed.into_iter().map(describe).collect()
 }
 
 async fn submit(

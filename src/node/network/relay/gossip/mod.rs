@@ -23,5 +23,5 @@ pub(crate) use no_ip_tracking::NoIpTracking;
 pub(crate) use orphans::{Orphan, Orphans};
 pub(crate) use outbox::{Batch, Outbox};
 pub(crate) use recent::{Announcement, Form, RecentBlocks};
-pub(crate) use settings::{GossipBehaviour, MeshSize, Topics, build};
+pub(crate) use settings::{GossipBehaviour, Heartbeat, QUEUE_TIME, Topics, build};
 pub(crate) use validation_quota::ValidationQuota;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quarry_core::primitives::BlockHash;
 
+use crate::network::limits::TINY_BLOCK;
 use crate::wire::BlockGossip;
 
 /// Cache size: far more than the blocks found during gossipsub's two-minute duplicate cache.
@@ -13,11 +14,9 @@ const MAX_RECENT: usize = 512;
 const MIN_SENDING_TIME: Duration = Duration::from_millis(50);
 /// Sending time of one byte at 200 kbit/s.
 const BYTE_TIME: Duration = Duration::from_micros(40);
-/// Longest time allowed for sending an announcement. A peer that gossip has missed learns of the
+/// Longest time allowed for sending an announcement. A mesh peer that gossip has missed learns of the
 /// block this much later.
 const MAX_SENDING_TIME: Duration = Duration::from_secs(3);
-/// A block up to this size is always published in full, because a request would cost as much.
-const TINY_BLOCK: usize = 1 << 10;
 
 /// The form of a block announcement. Each form is relayed once per block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -42,13 +42,13 @@ const _: () = assert!(MAX_TRANSACTION_MESSAGE + HEADROOM <= MAX_TXS_MESSAGE);
 /// resent, when the connection resumes. Memory is bounded by the queue length, not by this value.
 /// Ping closes a connection that stalls for longer. This also bounds the delay of block
 /// announcements on a link too slow for all transactions.
-const QUEUE_TIME: Duration = Duration::from_secs(20);
+pub(crate) const QUEUE_TIME: Duration = Duration::from_secs(20);
 
 /// Heartbeats for which a message stays in the cache that serves IWANT. Validation must finish
 /// within this time, or the message is not forwarded.
 const HISTORY: usize = 12;
 const HEARTBEAT: Duration = Duration::from_millis(700);
-/// The same two for [`MeshSize::Unused`].
+/// The same two for [`Heartbeat::Slow`].
 const SLOW_HISTORY: usize = 4;
 const SLOW_HEARTBEAT: Duration = Duration::from_millis(2_400);
 /// Interval at which scores decay. Each decay wakes two threads, and the scores last for minutes.
@@ -86,24 +86,12 @@ impl Topics {
     }
 }
 
-/// Selects the mesh parameters (D, D_low, D_high and D_out).
+/// Selects the interval at which gossipsub maintains its mesh.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum MeshSize {
-    /// For up to about 20 nodes: a smaller mesh sends fewer duplicates.
-    Small,
-    /// For larger networks.
-    Large,
-    /// For a node that starts with a list of allowed peers, which are all outside the mesh. If the
-    /// list is lifted, the node has a small mesh with a slow heartbeat.
-    Unused,
-}
-
-impl MeshSize {
-    /// Chooses by the number of peers in the address book at startup, because gossipsub cannot
-    /// change mesh parameters at run time.
-    pub(crate) fn for_known_peers(known: usize) -> Self {
-        if known > 20 { Self::Large } else { Self::Small }
-    }
+pub(crate) enum Heartbeat {
+    Normal,
+    /// For a node that starts with a list of allowed peers, which are all outside the mesh.
+    Slow,
 }
 
 /// Hashes the topic and the full content. With the block hash as ID, a mutated block with the same
@@ -118,18 +106,17 @@ fn message_id(message: &Message) -> MessageId {
 }
 
 /// Builds the behaviour, subscribed to both topics.
-pub(crate) fn build(topics: &Topics, mesh: MeshSize) -> Result<GossipBehaviour, NetworkError> {
+pub(crate) fn build(
+    topics: &Topics,
+    heartbeat: Heartbeat,
+) -> Result<GossipBehaviour, NetworkError> {
     let fail = |reason: String| NetworkError::Setup {
         part: "gossip",
         reason,
     };
-    let (target, low, high, outbound) = match mesh {
-        MeshSize::Small | MeshSize::Unused => (4, 2, 8, 1),
-        MeshSize::Large => (8, 5, 12, 3),
-    };
-    let (heartbeat, history) = match mesh {
-        MeshSize::Small | MeshSize::Large => (HEARTBEAT, HISTORY),
-        MeshSize::Unused => (SLOW_HEARTBEAT, SLOW_HISTORY),
+    let (heartbeat, history) = match heartbeat {
+        Heartbeat::Normal => (HEARTBEAT, HISTORY),
+        Heartbeat::Slow => (SLOW_HEARTBEAT, SLOW_HISTORY),
     };
     let config = ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
@@ -144,12 +131,16 @@ pub(crate) fn build(topics: &Topics, mesh: MeshSize) -> Result<GossipBehaviour, 
         .max_publish_messages(64)
         .heartbeat_interval(heartbeat)
         .heartbeat_initial_delay(Duration::from_millis(500))
-        .mesh_n(target)
-        .mesh_n_low(low)
-        .mesh_n_high(high)
-        .mesh_outbound_min(outbound)
+        .mesh_n(4)
+        .mesh_n_low(2)
+        // A peer grafts only while its own mesh is too small, so a pruned one may have no other
+        // source. The connection limits bound the mesh instead.
+        .mesh_n_high(usize::MAX)
+        .mesh_outbound_min(1)
         .history_length(history)
-        .history_gossip(history / 4)
+        // Advertise each message once to all peers outside the mesh, and not to a random few.
+        .history_gossip(1)
+        .gossip_factor(1.0)
         .iwant_followup_time(IWANT_TIMEOUT)
         .duplicate_cache_time(Duration::from_secs(120))
         .connection_handler_queue_len(256)
@@ -255,9 +246,9 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_valid_for_all_mesh_sizes() {
-        for mesh in [MeshSize::Small, MeshSize::Large, MeshSize::Unused] {
-            build(&topics(), mesh).unwrap();
+    fn settings_are_valid_for_both_heartbeats() {
+        for heartbeat in [Heartbeat::Normal, Heartbeat::Slow] {
+            build(&topics(), heartbeat).unwrap();
         }
     }
 

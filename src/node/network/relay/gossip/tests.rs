@@ -9,7 +9,7 @@ use libp2p::swarm::SwarmEvent;
 use libp2p::{PeerId, Swarm, SwarmBuilder, gossipsub, noise, tcp, yamux};
 use quarry_core::primitives::ChainId;
 
-use super::{GossipBehaviour, MeshSize, Topics, build};
+use super::{GossipBehaviour, Heartbeat, Topics, build};
 use crate::network::testing::listen;
 
 /// Upper bound on every wait, to turn a hang into a failure.
@@ -32,7 +32,7 @@ fn swarm() -> Swarm<GossipBehaviour> {
             yamux::Config::default,
         )
         .unwrap()
-        .with_behaviour(|_| build(&topics(), MeshSize::Small).unwrap())
+        .with_behaviour(|_| build(&topics(), Heartbeat::Normal).unwrap())
         .unwrap()
         .build()
 }

@@ -1,15 +1,16 @@
 //! Builds and decodes blocks responses. Both block, so they run in background tasks.
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::primitives::BlockHash;
+use quarry_core::primitives::{Block, BlockHash, Decode, Transaction};
 use quarry_core::util::log;
 
 use crate::chain::{ChainReader, HintSource, PreparedBlock};
 use crate::network::NetworkError;
+use crate::network::limits::TINY_BLOCK;
 use crate::network::req_resp::{Reply, Version};
 use crate::network::sync::{BlocksResponse, Download, RequestFailure};
 use crate::wire::limits::BLOCKS_SOFT_LIMIT;
-use crate::wire::{HintedBlock, HintedBlocks, Response};
+use crate::wire::{BlockGossip, Extension, HintedBlock, HintedBlocks, Response};
 
 /// Shorter requests are for large blocks, of which an iterator would read too much ahead.
 const MIN_SCAN_BLOCKS: usize = if cfg!(test) { 2 } else { 16 };
@@ -68,6 +69,24 @@ pub(crate) fn build(
     })
 }
 
+/// Builds the version 2 response with one block, as a compact block unless it is tiny.
+pub(crate) fn build_compact(
+    reader: &ChainReader,
+    hash: BlockHash,
+    budget: usize,
+) -> Result<Reply, NetworkError> {
+    let stored = look_up(reader, &hash)?.filter(|stored| stored.block.len() > TINY_BLOCK);
+    if let Some(block) = stored.and_then(|stored| Block::from_bytes(&stored.block).ok()) {
+        let txids = block.transactions.iter().map(Transaction::txid);
+        let message = BlockGossip::abbreviate(&block, txids, getrandom::u64().ok());
+        if let BlockGossip::Compact(compact) = message {
+            let compact = Extension::Compact(Box::new(compact));
+            return Ok(Reply::Extended(Response::RawBlocks(Vec::new()), compact));
+        }
+    }
+    build(reader, &[hash], Version::V2, budget)
+}
+
 fn look_up(reader: &ChainReader, hash: &BlockHash) -> Result<Option<HintedBlock>, NetworkError> {
     if reader.header_info(hash).is_some_and(|info| info.is_invalid) {
         return Ok(None);
@@ -103,9 +122,14 @@ pub(crate) fn decode(
         Version::V1 => HintedBlocks::decode_unhinted(&bytes),
         Version::V2 => HintedBlocks::decode(&bytes),
     };
-    drop(bytes);
     let response = response.map_err(malformed)?;
     let response = response.ok_or(RequestFailure::RateLimited)?;
+    let compact = if version == Version::V2 && response.blocks.is_empty() {
+        Extension::compact_block(&bytes).map_err(malformed)?
+    } else {
+        None
+    };
+    drop(bytes);
     let hint_bytes: usize = response.blocks.iter().map(|one| one.hints.len()).sum();
     let mut blocks = Vec::with_capacity(response.blocks.len());
     for one in response.blocks {
@@ -117,6 +141,7 @@ pub(crate) fn decode(
     log::debug!(blocks = blocks.len(), hint_bytes, "blocks received");
     Ok(BlocksResponse {
         blocks,
+        compact: compact.map(Box::new),
         is_unmetered: response.is_unmetered,
     })
 }

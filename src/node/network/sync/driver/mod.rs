@@ -7,6 +7,7 @@ mod hint_sources;
 pub(crate) mod startup;
 mod validation;
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use libp2p::{PeerId, identify};
@@ -19,13 +20,13 @@ use crate::network::SyncProgress;
 use crate::network::behaviour::protocol_id;
 use crate::network::context::{Context, Effect, Outgoing};
 use crate::network::peers::Misbehavior;
-use crate::network::req_resp::{Reply, Version};
+use crate::network::req_resp::{Envelope, Reply, Version};
 use crate::network::sync::{
     BlocksResponse, ChainSnapshot, PeerChains, PeerKey, Reconstructing, RequestFailure, RequestId,
     Sync, SyncAction, SyncEvent, SyncMisbehavior,
 };
 use crate::network::task_result::TaskResult;
-use crate::wire::{HeadersRequest, Protocol, Request, Response};
+use crate::wire::{Extension, HeadersRequest, Protocol, Request, Response};
 pub(crate) use chain_snapshot::{SnapshotSource, chain_up_to, exceeds_tip_work};
 use decoder::Decoder;
 use hint_sources::HintSources;
@@ -37,6 +38,12 @@ pub(crate) use validation::{block_result, headers_result, with_snapshot};
 const TASK_BLOCKS: usize = 512;
 /// Bytes at which a validation task is full.
 const TASK_BYTES: usize = 256 << 10;
+
+/// Maximum distance from our tip at which blocks are requested as compact blocks. The transactions
+/// of later blocks are unlikely to be in our mempool.
+const MAX_COMPACT_DISTANCE: u32 = 4;
+/// Blocks remembered as tried in compact form.
+const MAX_COMPACT_ATTEMPTS: usize = 64;
 
 /// The state of the task that takes a new chain snapshot.
 #[derive(PartialEq)]
@@ -58,6 +65,9 @@ pub(crate) struct SyncDriver {
     downloaded: usize,
     hint_sources: HintSources,
     decoder: Decoder,
+    /// The latest blocks that were tried in compact form, with our request unless gossip delivered
+    /// them. If they are still missing, they are downloaded in full.
+    compact_attempts: VecDeque<(BlockHash, Option<RequestId>)>,
     /// The chain's count of manual validity changes that the state machine knows of.
     validity_changes: u64,
 }
@@ -73,6 +83,7 @@ impl SyncDriver {
             downloaded: 0,
             hint_sources: HintSources::default(),
             decoder: Decoder::default(),
+            compact_attempts: VecDeque::new(),
             validity_changes: 0,
         }
     }
@@ -167,7 +178,7 @@ impl SyncDriver {
                 self.on_request_failed(ctx, request, RequestFailure::RateLimited)
             }
             // Unreachable in practice: each codec decodes only its own protocol's responses.
-            Reply::Message(_) | Reply::HintedBlocks(_) => {
+            Reply::Message(_) | Reply::Extended(..) | Reply::HintedBlocks(_) => {
                 self.on_request_failed(ctx, request, RequestFailure::Malformed)
             }
         }
@@ -181,6 +192,21 @@ impl SyncDriver {
         result: Result<BlocksResponse, RequestFailure>,
     ) {
         match result {
+            Ok(BlocksResponse {
+                compact: Some(compact),
+                ..
+            }) => {
+                let attempt = (compact.header.hash(), Some(request));
+                if !self.compact_attempts.contains(&attempt) {
+                    self.on_request_failed(ctx, request, RequestFailure::Broken);
+                } else if let Some(peer) = self.machine.on_compact_block(request) {
+                    ctx.emit(Effect::CompactBlock {
+                        peer,
+                        compact,
+                        relayed: false,
+                    });
+                }
+            }
             Ok(response) => {
                 let event = SyncEvent::BlocksReceived { request, response };
                 let actions = self.machine.on_event(ctx.now(), event);
@@ -257,7 +283,7 @@ impl SyncDriver {
                         locator,
                         stop: BlockHash::default(),
                     });
-                    send_request(ctx, peer, request, message, Version::V1);
+                    send_request(ctx, peer, request, Envelope::new(message, Version::V1));
                 }
                 SyncAction::RequestBlocks {
                     peer,
@@ -265,7 +291,12 @@ impl SyncDriver {
                     hashes,
                 } => {
                     let version = self.blocks_version(ctx, peer);
-                    send_request(ctx, peer, request, Request::Blocks(hashes), version);
+                    let is_compact = version == Version::V2
+                        && is_near_tip(ctx)
+                        && self.try_compact(hashes[0], Some(request));
+                    let envelope = Envelope::new(Request::Blocks(hashes), version);
+                    let extension = is_compact.then_some(Extension::WantCompact);
+                    send_request(ctx, peer, request, envelope.with(extension));
                 }
                 SyncAction::ValidateHeaders {
                     peer,
@@ -291,6 +322,19 @@ impl SyncDriver {
                 }
             }
         }
+    }
+
+    /// Records that a block is tried in compact form. Returns false if it has been tried before.
+    pub(crate) fn try_compact(&mut self, hash: BlockHash, request: Option<RequestId>) -> bool {
+        let is_new = self
+            .compact_attempts
+            .iter()
+            .all(|(tried, _)| *tried != hash);
+        if is_new {
+            self.compact_attempts.truncate(MAX_COMPACT_ATTEMPTS - 1);
+            self.compact_attempts.push_front((hash, request));
+        }
+        is_new
     }
 
     /// The version in which to request blocks: with hints, unless the peer has none or wrong ones.
@@ -334,21 +378,25 @@ pub(crate) fn on_identify(ctx: &mut Context, id: &PeerId, info: &identify::Info)
     }
 }
 
+/// Whether our mempool may have the transactions of the missing blocks.
+fn is_near_tip(ctx: &Context) -> bool {
+    let reader = ctx.chain.reader();
+    let distance = reader
+        .best_header()
+        .height
+        .saturating_sub(reader.tip().height);
+    ctx.config.compact_blocks && ctx.mempool.digest() != 0 && distance <= MAX_COMPACT_DISTANCE
+}
+
 /// Whether congestion explains a timeout, which is then not the peer's fault.
 fn is_link_busy(ctx: &Context, key: PeerKey) -> bool {
     let peer = ctx.peers.by_key(key).and_then(|id| ctx.peers.get(&id));
     peer.is_some_and(|peer| peer.activity.is_busy(ctx.now()))
 }
 
-fn send_request(
-    ctx: &mut Context,
-    peer: PeerKey,
-    request: RequestId,
-    message: Request,
-    version: Version,
-) {
+fn send_request(ctx: &mut Context, peer: PeerKey, request: RequestId, envelope: Envelope) {
     match ctx.peers.by_key(peer) {
-        Some(peer) => ctx.send_versioned(peer, message, version, Outgoing::Sync(request)),
+        Some(peer) => ctx.send_envelope(peer, envelope, Outgoing::Sync(request)),
         // The peer has disconnected. Sync drops its requests on `PeerGone`.
         None => log::debug!(?peer, "dropping request to a disconnected peer"),
     }

@@ -1,0 +1,179 @@
+//! Remembers why the mempool has rejected downloaded transactions, so that mempool sync downloads
+//! them again only when the reason may have gone.
+
+use std::collections::{HashMap, VecDeque};
+
+use quarry_core::primitives::{BlockHash, Txid};
+
+use crate::mempool::RejectError;
+
+/// Maximum transactions remembered, in about 10 MB. The oldest is forgotten first, and may then be
+/// downloaded again.
+const MAX_REJECTED: usize = 50_000;
+
+/// A transaction that the mempool has rejected.
+#[derive(Debug)]
+pub(crate) struct Rejection {
+    pub(crate) txid: Txid,
+    pub(crate) error: RejectError,
+    /// A mempool transaction that spends one of the same coins.
+    pub(crate) conflict: Option<Txid>,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Obstacle {
+    /// A rule that depends on neither the chain nor the mempool.
+    Policy,
+    /// This transaction, for as long as it is in the mempool.
+    Conflict(Txid),
+    /// The absence of this parent, at this tip.
+    MissingParent(Txid, BlockHash),
+    /// A limit that the next block may lift.
+    Tip(BlockHash),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Rejected {
+    obstacles: HashMap<Txid, Obstacle>,
+    oldest_first: VecDeque<Txid>,
+}
+
+impl Rejected {
+    /// Records a rejection at `tip`. Parents must be recorded before their children.
+    pub(crate) fn insert(
+        &mut self,
+        rejection: &Rejection,
+        tip: BlockHash,
+        in_mempool: impl Fn(&Txid) -> bool,
+    ) {
+        let obstacle = match (&rejection.error, rejection.conflict) {
+            (_, Some(conflict)) => Obstacle::Conflict(conflict),
+            (RejectError::MissingInputs { outpoint }, None) => self
+                .obstacle(&outpoint.txid, tip, in_mempool)
+                .unwrap_or(Obstacle::MissingParent(outpoint.txid, tip)),
+            (
+                RejectError::TooLarge { .. }
+                | RejectError::TooManySigops { .. }
+                | RejectError::Dust { .. },
+                None,
+            ) => Obstacle::Policy,
+            (_, None) => Obstacle::Tip(tip),
+        };
+        if self.obstacles.insert(rejection.txid, obstacle).is_none() {
+            self.oldest_first.push_back(rejection.txid);
+        }
+        if self.oldest_first.len() > MAX_REJECTED
+            && let Some(oldest) = self.oldest_first.pop_front()
+        {
+            self.obstacles.remove(&oldest);
+        }
+    }
+
+    /// Whether the mempool would reject a transaction again.
+    pub(crate) fn contains(
+        &self,
+        txid: &Txid,
+        tip: BlockHash,
+        in_mempool: impl Fn(&Txid) -> bool,
+    ) -> bool {
+        self.obstacle(txid, tip, in_mempool).is_some()
+    }
+
+    /// The recorded obstacle of a transaction, if it still exists.
+    fn obstacle(
+        &self,
+        txid: &Txid,
+        tip: BlockHash,
+        in_mempool: impl Fn(&Txid) -> bool,
+    ) -> Option<Obstacle> {
+        let exists = |obstacle: &Obstacle| match obstacle {
+            Obstacle::Policy => true,
+            Obstacle::Conflict(conflict) => in_mempool(conflict),
+            Obstacle::MissingParent(parent, at) => *at == tip && !in_mempool(parent),
+            Obstacle::Tip(at) => *at == tip,
+        };
+        self.obstacles.get(txid).copied().filter(exists)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::primitives::OutPoint;
+
+    use super::*;
+
+    const TIP: BlockHash = BlockHash::from_bytes([1; 32]);
+    const NEXT_TIP: BlockHash = BlockHash::from_bytes([2; 32]);
+
+    fn txid(number: usize) -> Txid {
+        let mut bytes = [0; 32];
+        bytes[..8].copy_from_slice(&(number as u64).to_le_bytes());
+        Txid::from_bytes(bytes)
+    }
+
+    fn reject(rejected: &mut Rejected, number: usize, error: RejectError, conflict: Option<usize>) {
+        let rejection = Rejection {
+            txid: txid(number),
+            error,
+            conflict: conflict.map(txid),
+        };
+        rejected.insert(&rejection, TIP, |_| true);
+    }
+
+    fn missing(parent: usize) -> RejectError {
+        let mut outpoint = OutPoint::NULL;
+        outpoint.txid = txid(parent);
+        RejectError::MissingInputs { outpoint }
+    }
+
+    #[test]
+    fn double_spend_and_its_child_wait_for_the_conflict_to_leave() {
+        let mut rejected = Rejected::default();
+        let error = RejectError::NewUnconfirmed { parent: txid(8) };
+        reject(&mut rejected, 1, error, Some(9));
+        reject(&mut rejected, 2, missing(1), None);
+        for number in [1, 2] {
+            assert!(rejected.contains(&txid(number), NEXT_TIP, |it| *it == txid(9)));
+            assert!(!rejected.contains(&txid(number), TIP, |_| false));
+        }
+    }
+
+    #[test]
+    fn orphan_waits_for_its_parent_or_a_block() {
+        let mut rejected = Rejected::default();
+        reject(&mut rejected, 2, missing(1), None);
+        assert!(rejected.contains(&txid(2), TIP, |_| false));
+        assert!(!rejected.contains(&txid(2), TIP, |it| *it == txid(1)));
+        assert!(!rejected.contains(&txid(2), NEXT_TIP, |_| false));
+    }
+
+    #[test]
+    fn block_lifts_a_chain_limit_but_no_size_limit() {
+        let (mut rejected, found, limit) = (Rejected::default(), 26, 25);
+        reject(
+            &mut rejected,
+            1,
+            RejectError::TooLongChain { found, limit },
+            None,
+        );
+        reject(
+            &mut rejected,
+            2,
+            RejectError::TooLarge { found, limit },
+            None,
+        );
+        let at = |tip| [1, 2].map(|number| rejected.contains(&txid(number), tip, |_| false));
+        assert_eq!([at(TIP), at(NEXT_TIP)], [[true, true], [false, true]]);
+    }
+
+    #[test]
+    fn oldest_rejection_is_forgotten_at_the_limit() {
+        let mut rejected = Rejected::default();
+        for number in 0..=MAX_REJECTED {
+            reject(&mut rejected, number, RejectError::Full, None);
+        }
+        assert_eq!(rejected.obstacles.len(), MAX_REJECTED);
+        let is_known = |number| rejected.contains(&txid(number), TIP, |_| false);
+        assert_eq!([0, 1].map(is_known), [false, true]);
+    }
+}
