@@ -131,7 +131,7 @@ pub(crate) fn build(
         .max_publish_messages(64)
         .heartbeat_interval(heartbeat)
         .heartbeat_initial_delay(Duration::from_millis(500))
-        .mesh_n(4)
+        .mesh_n(2)
         .mesh_n_low(2)
         // A peer grafts only while its own mesh is too small, so a pruned one may have no other
         // source. The connection limits bound the mesh instead.
