@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use libp2p::identity::Keypair;
-use quarry_core::primitives::{Encode, OutPoint, Transaction};
+use quarry_core::primitives::{BlockHeader, Encode, OutPoint, Transaction};
 use quarry_node::mempool::{Policy, Saved, TxSource, write_saved};
-use quarry_node::wire::BlockGossip;
+use quarry_node::wire::{BlockGossip, BlockTransactionsRequest, Request};
 use test_support::block::{signed, to_us};
 use test_support::node::{Node, OwnCoin, agree, all_hold, pay, until};
 
@@ -28,6 +28,13 @@ fn payments(coins: &[OwnCoin]) -> Vec<Transaction> {
 async fn received(node: &Node) -> u64 {
     let peers = node.network.peers().await;
     peers.iter().map(|peer| peer.bytes.received).sum()
+}
+
+/// The announcements of a block that a peer has received.
+fn announced(peer: &MockPeer, header: BlockHeader) -> Vec<BlockGossip> {
+    let messages = peer.published().into_iter().filter_map(|it| it.data);
+    let decoded = messages.map(|data| BlockGossip::decode(&data).expect("it is valid"));
+    decoded.filter(|it| *it.header() == header).collect()
 }
 
 /// Two nodes with `count` coins, which have finished their first mempool download.
@@ -173,11 +180,6 @@ async fn hub_sends_every_grafted_peer_a_compact_block() {
         peers.push(peer);
     }
     until("the peers connect", || hub.peers() == peers.len()).await;
-    let announced = |peer: &MockPeer, header| -> Vec<BlockGossip> {
-        let messages = peer.published().into_iter().filter_map(|it| it.data);
-        let decoded = messages.map(|data| BlockGossip::decode(&data).expect("it is valid"));
-        decoded.filter(|it| *it.header() == header).collect()
-    };
     let subscribed = hub.mine(1, 0).await.header;
     let all_have =
         |peers: &[MockPeer], header| peers.iter().all(|it| !announced(it, header).is_empty());
@@ -198,6 +200,36 @@ async fn hub_sends_every_grafted_peer_a_compact_block() {
         until("the hub connects it", || hub.tip().1 == block.hash()).await;
     }
     hub.stop().await;
+}
+
+/// No mempool has the transactions, so each compact block would cost a request.
+#[tokio::test(flavor = "multi_thread")]
+async fn small_blocks_are_published_in_full_while_a_peer_keeps_lacking_transactions() {
+    let node = Node::new(&[]).await;
+    let transactions = payments(&node.mine_coins(0, 20).await);
+    let network = node.spec.chain_id().short();
+    let (key, responder) = (Keypair::generate_ed25519(), honest(node.chain.reader()));
+    let mut peer = MockPeer::connect(node.socket(), &key, responder).await;
+    assert!(
+        peer.gossip(&Rpc::join(&format!("/quarry/{network}/blocks/1")))
+            .await
+    );
+    until("the peer connects", || node.peers() == 1).await;
+    for (transactions, is_whole) in transactions.chunks(10).zip([false, true]) {
+        let block = node.mine_payments(1, transactions.to_vec()).await;
+        until("the block is announced", || {
+            !announced(&peer, block.header).is_empty()
+        })
+        .await;
+        let message = &announced(&peer, block.header)[0];
+        assert_eq!(matches!(message, BlockGossip::Whole(_)), is_whole);
+        let request = BlockTransactionsRequest::new(block.hash(), vec![1]).expect("it is valid");
+        let request = Request::BlockTransactions(request);
+        for _ in 0..20 {
+            peer.send_and_receive(&network, &request).await;
+        }
+    }
+    node.stop().await;
 }
 
 /// Twelve compact blocks in 10 s use up the quota for reconstructions that need a request.

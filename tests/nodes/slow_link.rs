@@ -9,7 +9,7 @@ use crate::support::Node;
 
 /// Size of a block that is announced as a compact block.
 const LARGE_BLOCK: u64 = 480_000;
-/// Size of a block that is gossiped in full.
+/// Size of a block that is gossiped in full to allowed peers.
 const SMALL_BLOCK: u64 = 60_000;
 /// Bytes allowed for statuses and pings, which are significant only next to a small block.
 const STATUS_ALLOWANCE: u64 = 4_000;

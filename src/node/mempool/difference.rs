@@ -84,10 +84,10 @@ mod tests {
     use crate::mempool::Policy;
     use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
 
-    const COUNT: u32 = 640;
+    const COUNT: u8 = 255;
 
     /// A mempool of independent transactions whose fee is 1,000 satoshis times their number.
-    fn mempool(numbers: impl Iterator<Item = u32>) -> Model {
+    fn mempool(numbers: impl Iterator<Item = u8>) -> Model {
         let mut model = Model::new(Policy::default(), COUNT);
         for number in numbers {
             let value = COIN_VALUE - 1_000 * u64::from(number);

@@ -183,6 +183,8 @@ pub(crate) struct PageResult {
     /// The transactions that were added to the mempool, and are recent enough to gossip.
     pub(crate) new: Vec<Arc<Transaction>>,
     pub(crate) rejected: Vec<Rejection>,
+    /// Our tip before the validation. A block that arrived meanwhile may have outdated `rejected`.
+    pub(crate) tip: BlockHash,
     pub(crate) next: Option<MempoolCursor>,
 }
 

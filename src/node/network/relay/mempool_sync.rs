@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quarry_core::primitives::BlockHash;
 use quarry_core::util::TokenBucket;
 
 use crate::network::limits::mempool_quota;
@@ -48,6 +49,8 @@ struct Download {
     /// `None` until the last page has arrived, or a request has failed.
     ended_at: Option<Duration>,
     is_repair: bool,
+    /// The peer's digest, ours and our tip at the start of a repair that has left nothing out.
+    compared: Option<(u64, u64, BlockHash)>,
 }
 
 impl Download {
@@ -60,6 +63,7 @@ impl Download {
             started_at: now,
             ended_at: None,
             is_repair: false,
+            compared: None,
         }
     }
 
@@ -82,6 +86,8 @@ pub(crate) struct MempoolSync {
     dropped: BTreeMap<PeerKey, Duration>,
     /// Peers whose mempool digest differs from ours: since when, and their latest digest.
     differences: BTreeMap<PeerKey, (Duration, u64)>,
+    /// The latest request that [`Self::try_fetch_large`] has allowed.
+    large_fetch: Option<(PeerKey, Duration)>,
 }
 
 impl Default for MempoolSync {
@@ -91,6 +97,7 @@ impl Default for MempoolSync {
             downloads: BTreeMap::new(),
             dropped: BTreeMap::new(),
             differences: BTreeMap::new(),
+            large_fetch: None,
         }
     }
 }
@@ -124,10 +131,20 @@ impl MempoolSync {
     }
 
     /// Starts the repairs that are due, for the oldest differences first. `synced` are the peers
-    /// that have our tip, and `ours` is our digest.
-    pub(crate) fn start_repairs(&mut self, now: Duration, synced: &[PeerKey], ours: u64) {
-        // Gossip or a block has usually removed the difference within the quiet period.
-        self.differences.retain(|_, (_, theirs)| *theirs != ours);
+    /// that have our `tip`, and `ours` is our digest.
+    pub(crate) fn start_repairs(
+        &mut self,
+        now: Duration,
+        synced: &[PeerKey],
+        ours: u64,
+        tip: BlockHash,
+    ) {
+        // Gossip or a block has usually removed the difference within the quiet period. If nothing
+        // has changed since the last repair, policy keeps the mempools apart.
+        self.differences.retain(|peer, (_, theirs)| {
+            let compared = self.downloads.get(peer).and_then(|it| it.compared);
+            *theirs != ours && compared != Some((*theirs, ours, tip))
+        });
         let is_rested = |it: &Download| it.ended_at.is_some_and(|at| now >= at + REPAIR_INTERVAL);
         let is_due = |peer: &PeerKey, since: Duration| {
             now >= since + QUIET_PERIOD
@@ -146,12 +163,30 @@ impl MempoolSync {
             |it: &&Download| it.ended_at.is_none() && now < it.started_at + REPAIR_INTERVAL;
         let running = self.downloads.values().filter(counts).count();
         for (_, peer) in due.into_iter().take(MAX_DOWNLOADS.saturating_sub(running)) {
-            self.differences.remove(&peer);
+            let difference = self.differences.remove(&peer);
             let download = self.downloads.entry(peer);
-            download
-                .or_insert_with(|| Download::new(now))
-                .restart(now, true);
+            let download = download.or_insert_with(|| Download::new(now));
+            download.restart(now, true);
+            download.compared = difference.map(|(_, theirs)| (theirs, ours, tip));
         }
+    }
+
+    /// Records that the download from `peer` has failed, or leaves transactions out.
+    pub(crate) fn mark_incomplete(&mut self, peer: PeerKey) {
+        if let Some(download) = self.downloads.get_mut(&peer) {
+            download.compared = None;
+        }
+    }
+
+    /// Whether to fetch a page from `peer` that is not its last. One peer at a time delivers a large
+    /// mempool, and the repairs fetch what only the others have.
+    pub(crate) fn try_fetch_large(&mut self, now: Duration, peer: PeerKey) -> bool {
+        let is_other = |(other, at): (PeerKey, Duration)| other != peer && now < at + QUIET_PERIOD;
+        let may_fetch = self.is_repair(peer) || !self.large_fetch.is_some_and(is_other);
+        if may_fetch {
+            self.large_fetch = Some((peer, now));
+        }
+        may_fetch
     }
 
     /// Whether only a difference of the digests has started the download from `peer`.
@@ -333,7 +368,7 @@ mod tests {
 
     /// The peers whose repair starts at `now`, if our digest is 1.
     fn repairs(sync: &mut MempoolSync, now: u64, synced: &[PeerKey]) -> Vec<u64> {
-        sync.start_repairs(ms(now), synced, 1);
+        sync.start_repairs(ms(now), synced, 1, BlockHash::default());
         let due = sync.due(ms(now), synced.iter().copied());
         due.into_iter().map(|(peer, _)| peer.0).collect()
     }
@@ -361,6 +396,35 @@ mod tests {
         sync.on_page(ms(60_000), peers[0], None);
         assert!(repairs(&mut sync, 74_999, &peers).is_empty());
         assert_eq!(repairs(&mut sync, 75_000, &peers), [1]);
+    }
+
+    #[test]
+    fn unchanged_difference_is_repaired_again_only_after_an_incomplete_repair() {
+        let (mut sync, peers) = settled(1);
+        let mut repair = |now, theirs, is_complete: bool| {
+            sync.on_digest(ms(now - 2_000), peers[0], theirs, 1);
+            let count = repairs(&mut sync, now, &peers).len();
+            sync.on_page(ms(now), peers[0], None);
+            if !is_complete {
+                sync.mark_incomplete(peers[0]);
+            }
+            count
+        };
+        assert_eq!(repair(30_000, 2, false), 1);
+        assert_eq!(repair(60_000, 2, true), 1);
+        assert_eq!(repair(90_000, 2, true), 0);
+        assert_eq!(repair(120_000, 3, true), 1);
+    }
+
+    #[test]
+    fn large_mempool_comes_from_one_peer_but_no_peer_blocks_a_repair() {
+        let (mut sync, peers) = settled(2);
+        assert!(sync.try_fetch_large(ms(21_000), peers[0]));
+        assert!(!sync.try_fetch_large(ms(21_500), peers[1]));
+        assert!(sync.try_fetch_large(ms(22_000), peers[0]));
+        sync.on_digest(ms(20_000), peers[1], 2, 1);
+        assert_eq!(repairs(&mut sync, 22_000, &peers), [2]);
+        assert!(sync.try_fetch_large(ms(22_000), peers[1]));
     }
 
     #[test]

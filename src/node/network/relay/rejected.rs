@@ -24,8 +24,8 @@ pub(crate) struct Rejection {
 enum Obstacle {
     /// A rule that depends on neither the chain nor the mempool.
     Policy,
-    /// This transaction, for as long as it is in the mempool.
-    Conflict(Txid),
+    /// A conflict, or a parent that a replacement may spend only once it is confirmed.
+    InMempool(Txid),
     /// The absence of this parent, at this tip.
     MissingParent(Txid, BlockHash),
     /// A limit that the next block may lift.
@@ -47,16 +47,17 @@ impl Rejected {
         in_mempool: impl Fn(&Txid) -> bool,
     ) {
         let obstacle = match (&rejection.error, rejection.conflict) {
-            (_, Some(conflict)) => Obstacle::Conflict(conflict),
-            (RejectError::MissingInputs { outpoint }, None) => self
+            (RejectError::MissingInputs { outpoint }, _) => self
                 .obstacle(&outpoint.txid, tip, in_mempool)
                 .unwrap_or(Obstacle::MissingParent(outpoint.txid, tip)),
             (
                 RejectError::TooLarge { .. }
                 | RejectError::TooManySigops { .. }
                 | RejectError::Dust { .. },
-                None,
+                _,
             ) => Obstacle::Policy,
+            (RejectError::NewUnconfirmed { parent }, _) => Obstacle::InMempool(*parent),
+            (_, Some(conflict)) => Obstacle::InMempool(conflict),
             (_, None) => Obstacle::Tip(tip),
         };
         if self.obstacles.insert(rejection.txid, obstacle).is_none() {
@@ -88,7 +89,7 @@ impl Rejected {
     ) -> Option<Obstacle> {
         let exists = |obstacle: &Obstacle| match obstacle {
             Obstacle::Policy => true,
-            Obstacle::Conflict(conflict) => in_mempool(conflict),
+            Obstacle::InMempool(other) => in_mempool(other),
             Obstacle::MissingParent(parent, at) => *at == tip && !in_mempool(parent),
             Obstacle::Tip(at) => *at == tip,
         };
@@ -129,13 +130,23 @@ mod tests {
     #[test]
     fn double_spend_and_its_child_wait_for_the_conflict_to_leave() {
         let mut rejected = Rejected::default();
-        let error = RejectError::NewUnconfirmed { parent: txid(8) };
+        let (found, limit) = (101, 100);
+        let error = RejectError::TooManyReplaced { found, limit };
         reject(&mut rejected, 1, error, Some(9));
         reject(&mut rejected, 2, missing(1), None);
         for number in [1, 2] {
             assert!(rejected.contains(&txid(number), NEXT_TIP, |it| *it == txid(9)));
             assert!(!rejected.contains(&txid(number), TIP, |_| false));
         }
+    }
+
+    #[test]
+    fn replacement_waits_for_its_new_parent_to_confirm() {
+        let mut rejected = Rejected::default();
+        let error = RejectError::NewUnconfirmed { parent: txid(8) };
+        reject(&mut rejected, 1, error, Some(9));
+        assert!(rejected.contains(&txid(1), NEXT_TIP, |_| true));
+        assert!(!rejected.contains(&txid(1), NEXT_TIP, |it| *it == txid(9)));
     }
 
     #[test]

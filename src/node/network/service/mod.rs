@@ -36,7 +36,7 @@ use crate::network::peers::driver::bans::{self, BanManager};
 use crate::network::peers::driver::connections::{self, ConnectionManager};
 use crate::network::peers::driver::status_exchange::{self, StatusExchange};
 use crate::network::peers::{Misbehavior, Peer, Source};
-use crate::network::relay::compact::{Action as CompactAction, CompactBlocks};
+use crate::network::relay::compact::{Action as CompactAction, CompactBlocks, ReconstructionId};
 use crate::network::relay::driver::compact::is_other_peer_ahead;
 use crate::network::relay::driver::mempool_sync::{self, MempoolSyncDriver};
 use crate::network::relay::driver::{
@@ -570,8 +570,13 @@ impl Service {
             } => {
                 relay::blocks::on_block_validated(ctx, source, result);
                 self.blocks.on_submitted(ctx, source, has, snapshot);
-                if result == BlockValidationResult::Accepted {
-                    self.compact.machine.on_accepted(&hash);
+                if result == BlockValidationResult::Accepted
+                    && let Some(peer) = source.and_then(|id| ctx.peers.get(&id))
+                {
+                    let (block, peer) = (hash, peer.key);
+                    self.compact
+                        .machine
+                        .on_accepted(ReconstructionId { block, peer });
                 }
                 self.compact.machine.forget(&hash);
             }

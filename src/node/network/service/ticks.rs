@@ -15,7 +15,7 @@ use crate::network::diagnosis::reporter;
 use crate::network::discovery::driver::{self as discovery, dialing};
 use crate::network::peers::driver::{bans, connections, status_exchange};
 use crate::network::relay::compact::CompactBlocks;
-use crate::network::relay::driver::{liveness, tx_validation};
+use crate::network::relay::driver::liveness;
 
 /// Interval of the fast ticks.
 const TICK: Duration = Duration::from_millis(100);
@@ -87,12 +87,7 @@ impl Service {
             self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
         }
         self.discovery.is_save_due |= self.save_timer.fire(now);
-        if self.transactions.take_rebroadcast_due(now) {
-            let mempool = self.ctx.mempool.clone();
-            self.ctx
-                .tasks
-                .spawn(tx_validation::own_transactions(mempool));
-        }
+        self.transactions.rebroadcast_if_due(&mut self.ctx, now);
     }
 
     /// Extends the stall timeouts of the requests whose responses are arriving.

@@ -234,7 +234,7 @@ fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerI
         .status
         .as_ref()
         .is_none_or(|before| before.total_work < tip.chainwork);
-    let caught_up = was_behind && status.best_hash == tip.hash;
+    let needs_rebroadcast = was_behind && status.best_hash == tip.hash && !peer.serves_extensions;
     peer.agent.clone_from(&status.agent);
     peer.next_poll = now + poll;
     peer.status = Some(status);
@@ -249,8 +249,8 @@ fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerI
         peer: key,
         status: claim,
     });
-    if caught_up {
-        // The peer can now validate transactions that it may have missed during sync.
+    if needs_rebroadcast {
+        // The peer can now validate transactions that it may have missed, but compares no digests.
         ctx.emit(Effect::RebroadcastSoon);
     }
     ctx.emit(Effect::PublishStatus);

@@ -417,16 +417,11 @@ impl CompactBlocks {
         Action::FetchFull { peer, header }
     }
 
-    /// Refills the quota of the peer whose compact block became a valid block without a request.
+    /// Refills the quota of a peer whose announcement has become a valid block without a request.
     /// The quota would otherwise turn a quick series of blocks into full downloads.
-    pub(crate) fn on_accepted(&mut self, hash: &BlockHash) {
-        for (fill, entry) in &self.entries {
-            if fill.block == *hash
-                && matches!(entry.state, State::Validating(_))
-                && !entry.has_requested
-            {
-                self.quotas.remove(&fill.peer);
-            }
+    pub(crate) fn on_accepted(&mut self, fill: ReconstructionId) {
+        if !self.entries.get(&fill).is_some_and(|it| it.has_requested) {
+            self.refill_quota(fill.peer);
         }
     }
 

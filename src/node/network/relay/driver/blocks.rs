@@ -14,7 +14,8 @@ use super::{block_validation, count_ignored, ignore, liveness, report};
 use crate::chain::PreparedBlock;
 use crate::network::context::{Context, Effect};
 use crate::network::limits::{
-    MAX_BLOCK_VALIDATIONS, MIN_SIDE_BLOCK_COST, TINY_BLOCK, side_blocks_quota,
+    MAX_BLOCK_VALIDATIONS, MIN_SIDE_BLOCK_COST, TINY_BLOCK, block_transactions_quota,
+    side_blocks_quota,
 };
 use crate::network::relay::gossip::{
     Announcement, Form, Orphan, Orphans, RecentBlocks, ValidationQuota,
@@ -339,13 +340,17 @@ impl BlockRelay {
     }
 
     /// Encodes a block as a compact block, unless it is tiny. Allowed peers get small blocks in full,
-    /// so that a hop takes the link's latency once, whatever their mempools have.
-    fn announcement(&mut self, ctx: &Context, block: &CheckedBlock) -> Announcement {
+    /// so that a hop takes the link's latency once, whatever their mempools have. So do peers that
+    /// keep lacking transactions.
+    fn announcement(&mut self, ctx: &mut Context, block: &CheckedBlock) -> Announcement {
         let (now, bytes) = (ctx.now(), block.encoded_len());
         // Without a nonce, only the header is announced.
         let nonce = getrandom::u64().ok().filter(|_| ctx.config.compact_blocks);
         let recent = &mut self.recent_blocks;
-        let max_bytes = if ctx.is_restricted() || nonce.is_none() {
+        let max_bytes = if ctx.is_restricted()
+            || nonce.is_none()
+            || peers_lack_transactions(ctx) && may_forward_in_full(ctx, bytes)
+        {
             MAX_GOSSIP_BLOCK
         } else {
             TINY_BLOCK
@@ -401,7 +406,16 @@ pub(crate) fn on_block_validated(
     }
 }
 
-/// Whether the mesh is small enough for a full block of `bytes`, as older peers publish it.
+/// Whether a peer has used half of its quota for missing transactions. Blocks that overtake their
+/// transactions, as in a test that pays and mines in a loop, would exhaust the rest.
+fn peers_lack_transactions(ctx: &mut Context) -> bool {
+    let now = ctx.now();
+    let half = block_transactions_quota().available(now) / 2;
+    let mut quotas = ctx.peers.iter_mut().map(|(_, peer)| &mut peer.quotas);
+    quotas.any(|quotas| quotas.block_transactions.available(now) < half)
+}
+
+/// Whether the mesh is small enough for a full block of `bytes`.
 fn may_forward_in_full(ctx: &Context, bytes: usize) -> bool {
     let gossip = &ctx.swarm.behaviour().gossip;
     gossip.mesh_peers(&ctx.topics.blocks.hash()).count() * bytes <= MAX_FORWARDED_BYTES

@@ -67,6 +67,7 @@ impl MempoolSyncDriver {
     /// Ends a download whose request has failed. If there was no response, it is retried later.
     pub(crate) fn on_failed(&mut self, ctx: &Context, id: &PeerId, is_unanswered: bool) {
         if let Some(peer) = ctx.peers.get(id) {
+            self.schedule.mark_incomplete(peer.key);
             self.schedule.on_page(ctx.now(), peer.key, None);
             if is_unanswered {
                 self.schedule.on_timeout(ctx.now(), peer.key);
@@ -87,7 +88,7 @@ impl MempoolSyncDriver {
         });
         let synced: Vec<_> = synced.map(|(_, peer)| peer.key).collect();
         self.schedule
-            .start_repairs(now, &synced, ctx.mempool.digest());
+            .start_repairs(now, &synced, ctx.mempool.digest(), tip);
         for (key, after) in self.schedule.due(now, synced.into_iter()) {
             let Some(id) = ctx.peers.by_key(key) else {
                 continue;
@@ -100,6 +101,7 @@ impl MempoolSyncDriver {
                 // On a slow link, recent transactions may still be queued for us.
                 let awaits_gossip = self.schedule.is_repair(key) && relay.is_receiving(now);
                 let min_age = if awaits_gossip {
+                    self.schedule.mark_incomplete(key);
                     QUEUE_TIME
                 } else {
                     Duration::ZERO
@@ -140,7 +142,8 @@ impl MempoolSyncDriver {
         if let Outgoing::MempoolTransactions(next) = purpose {
             page.next = next;
         }
-        let call = tx_validation::validate_mempool_page(ctx.mempool.clone(), id, page, ages);
+        let (mempool, tip) = (ctx.mempool.clone(), ctx.chain.reader().tip().hash);
+        let call = tx_validation::validate_mempool_page(mempool, id, page, ages, tip);
         ctx.tasks.spawn(call);
     }
 
@@ -161,6 +164,9 @@ impl MempoolSyncDriver {
         };
         if txids.is_empty() {
             return self.schedule.on_page(ctx.now(), peer.key, next);
+        }
+        if next.is_some() && !self.schedule.try_fetch_large(ctx.now(), peer.key) {
+            return self.schedule.on_page(ctx.now(), peer.key, None);
         }
         let envelope = Envelope::new(Request::Mempool(None), Version::V1);
         let envelope = envelope.with(Some(Extension::WantTransactions(txids)));
@@ -188,6 +194,7 @@ impl MempoolSyncDriver {
             misbehavior,
             new,
             rejected,
+            tip,
             next,
         } = page;
         log::debug!(peer = %id, new = new.len(), more = next.is_some(), "mempool page processed");
@@ -195,7 +202,6 @@ impl MempoolSyncDriver {
             ctx.penalize(id, misbehavior);
             return self.on_failed(ctx, &id, false);
         }
-        let tip = ctx.chain.reader().tip().hash;
         let in_mempool = |txid: &Txid| ctx.mempool.get_cached(txid).is_some();
         for rejection in &rejected {
             self.rejected.insert(rejection, tip, in_mempool);

@@ -50,7 +50,7 @@ pub(crate) fn on_event(
         Event::Subscribed { peer_id, topic } => {
             log::debug!(peer = %peer_id, %topic, "subscribed");
             blocks.on_subscribed(ctx);
-            transactions.on_subscribed(ctx);
+            transactions.retry_held(ctx);
         }
         Event::Unsubscribed { .. } => {}
         Event::GossipsubNotSupported { peer_id } => {

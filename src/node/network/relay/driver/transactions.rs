@@ -17,8 +17,7 @@ use crate::network::timer::Timer;
 
 /// Maximum own transactions per rebroadcast. The remainder follows in later rounds.
 const MAX_REBROADCAST: usize = 1_000;
-/// Interval for rebroadcasting our unconfirmed transactions, for peers that were not connected or
-/// did not have the inputs the first time.
+/// Interval for rebroadcasting our unconfirmed transactions, while a peer compares no digests.
 const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
 /// Delay of an early rebroadcast, such as after a peer has synced to our tip.
 const EARLY_REBROADCAST_DELAY: Duration = Duration::from_millis(500);
@@ -38,6 +37,8 @@ pub(crate) struct TransactionRelay {
     receiving_until: Duration,
     rebroadcast_timer: Timer,
     last_rebroadcast: Duration,
+    /// Whether [`Self::rebroadcast_soon`] has asked for the next rebroadcast.
+    is_requested: bool,
     /// Index among our own transactions at which the next rebroadcast starts.
     next_rebroadcast: usize,
 }
@@ -51,12 +52,13 @@ impl TransactionRelay {
             receiving_until: Duration::ZERO,
             rebroadcast_timer: Timer::new(REBROADCAST_INTERVAL),
             last_rebroadcast: Duration::ZERO,
+            is_requested: false,
             next_rebroadcast: 0,
         }
     }
 
-    /// Queues the batches that had no peer to go to.
-    pub(super) fn on_subscribed(&mut self, ctx: &Context) {
+    /// Queues the batches that could not be published.
+    pub(super) fn retry_held(&mut self, ctx: &Context) {
         // A peer could prefer a transaction that we have replaced or dropped meanwhile.
         self.outbox
             .retain_held(|tx| ctx.mempool.get_cached(&tx.txid()).is_some());
@@ -165,7 +167,7 @@ impl TransactionRelay {
             // Gossipsub has marked these bytes as seen and will never send them.
             Err(PublishError::Duplicate | PublishError::AllQueuesFull(_)) => {
                 self.outbox.hold(batch);
-                ctx.emit(Effect::RebroadcastSoon);
+                self.advance_rebroadcast(ctx.now());
             }
             Err(error) => log::error!(%error, "cannot publish gossip message"),
         }
@@ -175,8 +177,23 @@ impl TransactionRelay {
         self.rebroadcast_timer.remaining(now)
     }
 
-    /// Returns whether a rebroadcast of our own transactions is due, and if so schedules the next.
-    pub(crate) fn take_rebroadcast_due(&mut self, now: Duration) -> bool {
+    /// Starts a rebroadcast if it is due. Peers that compare digests fetch what they lack, so they
+    /// get only the batches that could not be published.
+    pub(crate) fn rebroadcast_if_due(&mut self, ctx: &mut Context, now: Duration) {
+        if !self.take_rebroadcast_due(now) {
+            return;
+        }
+        let has_older_peer = ctx.peers.iter().any(|(_, peer)| !peer.serves_extensions);
+        if std::mem::take(&mut self.is_requested) || has_older_peer {
+            let call = tx_validation::own_transactions(ctx.mempool.clone());
+            ctx.tasks.spawn(call);
+        } else {
+            self.retry_held(ctx);
+        }
+    }
+
+    /// Returns whether a rebroadcast is due, and if so schedules the next.
+    fn take_rebroadcast_due(&mut self, now: Duration) -> bool {
         let is_due = self.rebroadcast_timer.fire(now);
         if is_due {
             self.last_rebroadcast = now;
@@ -184,8 +201,13 @@ impl TransactionRelay {
         is_due
     }
 
-    /// Brings the next rebroadcast forward.
+    /// Rebroadcasts our own transactions soon.
     pub(crate) fn rebroadcast_soon(&mut self, now: Duration) {
+        self.is_requested = true;
+        self.advance_rebroadcast(now);
+    }
+
+    fn advance_rebroadcast(&mut self, now: Duration) {
         let earliest = self.last_rebroadcast + MIN_REBROADCAST_INTERVAL;
         self.rebroadcast_timer
             .advance_to(earliest.max(now + EARLY_REBROADCAST_DELAY));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use libp2p::PeerId;
 use libp2p::gossipsub::MessageId;
 use quarry_core::consensus::RuleError;
-use quarry_core::primitives::Transaction;
+use quarry_core::primitives::{BlockHash, Transaction};
 use quarry_core::util::log;
 
 use crate::mempool::{Accepted, MempoolHandle, RejectError, TxSource};
@@ -59,6 +59,7 @@ pub(crate) async fn validate_mempool_page(
     source: PeerId,
     page: MempoolPage,
     ages: Vec<u32>,
+    tip: BlockHash,
 ) -> TaskResult {
     let MempoolPage { transactions, next } = page;
     let from = TxSource::Peer(source.to_string().into());
@@ -77,6 +78,7 @@ pub(crate) async fn validate_mempool_page(
         misbehavior: is_invalid.then_some(Misbehavior::InvalidTransaction),
         new,
         rejected: rejections(&mempool, failed).await,
+        tip,
         next,
     };
     TaskResult::MempoolPageValidated(source, page)

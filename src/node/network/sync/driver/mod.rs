@@ -292,7 +292,7 @@ impl SyncDriver {
                 } => {
                     let version = self.blocks_version(ctx, peer);
                     let is_compact = version == Version::V2
-                        && is_near_tip(ctx)
+                        && is_near_tip(ctx, &hashes[0])
                         && self.try_compact(hashes[0], Some(request));
                     let envelope = Envelope::new(Request::Blocks(hashes), version);
                     let extension = is_compact.then_some(Extension::WantCompact);
@@ -378,14 +378,15 @@ pub(crate) fn on_identify(ctx: &mut Context, id: &PeerId, info: &identify::Info)
     }
 }
 
-/// Whether our mempool may have the transactions of the missing blocks.
-fn is_near_tip(ctx: &Context) -> bool {
+/// Whether our mempool may have the transactions of a missing block. Those of a block that competes
+/// with one of ours have usually left it.
+fn is_near_tip(ctx: &Context, hash: &BlockHash) -> bool {
     let reader = ctx.chain.reader();
-    let distance = reader
-        .best_header()
-        .height
-        .saturating_sub(reader.tip().height);
-    ctx.config.compact_blocks && ctx.mempool.digest() != 0 && distance <= MAX_COMPACT_DISTANCE
+    let tip = reader.tip().height;
+    ctx.config.compact_blocks
+        && ctx.mempool.digest() != 0
+        && reader.best_header().height.saturating_sub(tip) <= MAX_COMPACT_DISTANCE
+        && reader.header_info(hash).is_some_and(|it| it.height > tip)
 }
 
 /// Whether congestion explains a timeout, which is then not the peer's fault.
