@@ -179,11 +179,10 @@ async fn hub_sends_every_grafted_peer_a_compact_block() {
         assert!(peer.gossip(&Rpc::join(&topic)).await);
         peers.push(peer);
     }
-    until("the peers connect", || hub.peers() == peers.len()).await;
-    let subscribed = hub.mine(1, 0).await.header;
+    let mesh = || hub.network.status().borrow().metrics.mesh_blocks;
+    until("all peers are in the mesh", || mesh() == peers.len()).await;
     let all_have =
         |peers: &[MockPeer], header| peers.iter().all(|it| !announced(it, header).is_empty());
-    until("the peers subscribe", || all_have(&peers, subscribed)).await;
 
     for transactions in [Vec::new(), payments(&coins)] {
         let is_empty = transactions.is_empty();

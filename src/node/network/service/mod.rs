@@ -591,7 +591,7 @@ impl Service {
                     .filter_map(|key| ctx.peers.by_key(key))
                     .any(|id| ctx.is_trusted(&id));
                 let is_downloading =
-                    has_trusted_sender || self.sync.machine.is_downloading_block(&fill.block);
+                    has_trusted_sender || self.sync.is_downloading_in_full(&fill.block);
                 self.drive_compact(|machine, now| {
                     machine.matched(now, fill, matches, is_downloading)
                 })

@@ -65,8 +65,8 @@ pub(crate) struct SyncDriver {
     downloaded: usize,
     hint_sources: HintSources,
     decoder: Decoder,
-    /// The latest blocks that were tried in compact form, with our request unless gossip delivered
-    /// them. If they are still missing, they are downloaded in full.
+    /// The latest blocks that were tried in compact form, with our request while it is in flight.
+    /// If they are still missing, they are downloaded in full.
     compact_attempts: VecDeque<(BlockHash, Option<RequestId>)>,
     /// The chain's count of manual validity changes that the state machine knows of.
     validity_changes: u64,
@@ -196,8 +196,7 @@ impl SyncDriver {
                 compact: Some(compact),
                 ..
             }) => {
-                let attempt = (compact.header.hash(), Some(request));
-                if !self.compact_attempts.contains(&attempt) {
+                if self.end_compact_request(request) != Some(compact.header.hash()) {
                     self.on_request_failed(ctx, request, RequestFailure::Broken);
                 } else if let Some(peer) = self.machine.on_compact_block(request) {
                     ctx.emit(Effect::CompactBlock {
@@ -208,6 +207,7 @@ impl SyncDriver {
                 }
             }
             Ok(response) => {
+                self.end_compact_request(request);
                 let event = SyncEvent::BlocksReceived { request, response };
                 let actions = self.machine.on_event(ctx.now(), event);
                 self.apply(ctx, actions);
@@ -223,6 +223,7 @@ impl SyncDriver {
         request: RequestId,
         failure: RequestFailure,
     ) {
+        self.end_compact_request(request);
         self.handle(ctx, SyncEvent::RequestFailed { request, failure });
     }
 
@@ -292,6 +293,7 @@ impl SyncDriver {
                 } => {
                     let version = self.blocks_version(ctx, peer);
                     let is_compact = version == Version::V2
+                        && serves_extensions(ctx, peer)
                         && is_near_tip(ctx, &hashes[0])
                         && self.try_compact(hashes[0], Some(request));
                     let envelope = Envelope::new(Request::Blocks(hashes), version);
@@ -337,9 +339,26 @@ impl SyncDriver {
         is_new
     }
 
+    /// Returns the block that `request` has asked for in compact form, if it has.
+    fn end_compact_request(&mut self, request: RequestId) -> Option<BlockHash> {
+        let mut attempts = self.compact_attempts.iter_mut();
+        attempts.find_map(|(hash, open)| open.take_if(|it| *it == request).map(|_| *hash))
+    }
+
+    /// Whether a block has arrived, or is requested in full from a peer that has not stalled.
+    pub(crate) fn is_downloading_in_full(&self, hash: &BlockHash) -> bool {
+        let mut attempts = self.compact_attempts.iter();
+        self.machine.is_downloading_block(hash)
+            && !attempts.any(|(tried, open)| tried == hash && open.is_some())
+    }
+
     /// The version in which to request blocks: with hints, unless the peer has none or wrong ones.
     fn blocks_version(&mut self, ctx: &Context, key: PeerKey) -> Version {
-        let serves_hints = |id: &PeerId| ctx.peers.get(id).is_some_and(|peer| peer.serves_hints);
+        let serves_hints = |id: &PeerId| {
+            ctx.peers
+                .get(id)
+                .is_some_and(|peer| peer.serves_hints || peer.serves_extensions)
+        };
         match ctx.peers.by_key(key).filter(serves_hints) {
             Some(id) if !self.hint_sources.of(id).has_failed() => Version::V2,
             _ => Version::V1,
@@ -369,13 +388,18 @@ impl SyncDriver {
     }
 }
 
-/// Records whether a peer serves signature hints. Until it has identified itself, we request blocks
-/// in version 1.
+/// Records whether a peer serves signature hints. Until it has identified itself or sent a mempool
+/// digest, we request blocks in version 1.
 pub(crate) fn on_identify(ctx: &mut Context, id: &PeerId, info: &identify::Info) {
     let hinted = protocol_id(&ctx.network.chain_id, Protocol::Blocks, Version::V2);
     if let Some(peer) = ctx.peers.get_mut(id) {
         peer.serves_hints = info.protocols.contains(&hinted);
     }
+}
+
+fn serves_extensions(ctx: &Context, key: PeerKey) -> bool {
+    let peer = ctx.peers.by_key(key).and_then(|id| ctx.peers.get(&id));
+    peer.is_some_and(|peer| peer.serves_extensions)
 }
 
 /// Whether our mempool may have the transactions of a missing block. Those of a block that competes
