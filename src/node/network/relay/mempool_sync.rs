@@ -49,7 +49,7 @@ struct Download {
     /// `None` until the last page has arrived, or a request has failed.
     ended_at: Option<Duration>,
     is_repair: bool,
-    /// The peer's digest, ours and our tip at the start of a repair that has left nothing out.
+    /// The peer's digest, ours and our tip at the start of a repair that has found nothing to fetch.
     compared: Option<(u64, u64, BlockHash)>,
 }
 
@@ -171,8 +171,9 @@ impl MempoolSync {
         }
     }
 
-    /// Records that the download from `peer` has failed, or leaves transactions out.
-    pub(crate) fn mark_incomplete(&mut self, peer: PeerKey) {
+    /// Lets the same difference start another repair, because the download from `peer` has failed,
+    /// leaves recent transactions out, or has found some to fetch.
+    pub(crate) fn forget_comparison(&mut self, peer: PeerKey) {
         if let Some(download) = self.downloads.get_mut(&peer) {
             download.compared = None;
         }
@@ -399,14 +400,14 @@ mod tests {
     }
 
     #[test]
-    fn unchanged_difference_is_repaired_again_only_after_an_incomplete_repair() {
+    fn unchanged_difference_is_repaired_again_unless_the_repair_found_nothing() {
         let (mut sync, peers) = settled(1);
-        let mut repair = |now, theirs, is_complete: bool| {
+        let mut repair = |now, theirs, has_found_nothing: bool| {
             sync.on_digest(ms(now - 2_000), peers[0], theirs, 1);
             let count = repairs(&mut sync, now, &peers).len();
             sync.on_page(ms(now), peers[0], None);
-            if !is_complete {
-                sync.mark_incomplete(peers[0]);
+            if !has_found_nothing {
+                sync.forget_comparison(peers[0]);
             }
             count
         };

@@ -67,7 +67,7 @@ impl MempoolSyncDriver {
     /// Ends a download whose request has failed. If there was no response, it is retried later.
     pub(crate) fn on_failed(&mut self, ctx: &Context, id: &PeerId, is_unanswered: bool) {
         if let Some(peer) = ctx.peers.get(id) {
-            self.schedule.mark_incomplete(peer.key);
+            self.schedule.forget_comparison(peer.key);
             self.schedule.on_page(ctx.now(), peer.key, None);
             if is_unanswered {
                 self.schedule.on_timeout(ctx.now(), peer.key);
@@ -101,7 +101,7 @@ impl MempoolSyncDriver {
                 // On a slow link, recent transactions may still be queued for us.
                 let awaits_gossip = self.schedule.is_repair(key) && relay.is_receiving(now);
                 let min_age = if awaits_gossip {
-                    self.schedule.mark_incomplete(key);
+                    self.schedule.forget_comparison(key);
                     QUEUE_TIME
                 } else {
                     Duration::ZERO
@@ -165,6 +165,7 @@ impl MempoolSyncDriver {
         if txids.is_empty() {
             return self.schedule.on_page(ctx.now(), peer.key, next);
         }
+        self.schedule.forget_comparison(peer.key);
         if next.is_some() && !self.schedule.try_fetch_large(ctx.now(), peer.key) {
             return self.schedule.on_page(ctx.now(), peer.key, None);
         }
