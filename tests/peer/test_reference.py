@@ -80,7 +80,8 @@ def test_node_agrees_with_example_bytes(node):
     async def exchange():
         async with RawPeer(node).connected() as peer:
             status = proto.Status.FromString(peer.node_status)
-            status.agent = "example"
+            assert status.mempool_digest == bytes(8)
+            status.agent, status.mempool_digest = "example", b""
             assert status.SerializeToString() == example("status")[4:]
 
             gossip = await peer.send(GOSSIPSUB, example("gossip message"))
