@@ -12,5 +12,6 @@ mod peers;
 mod private_network;
 mod relay;
 mod responses;
+mod slots;
 mod spread;
 mod transports;

@@ -331,27 +331,6 @@ async fn still_open(connections: Vec<TcpStream>) -> Vec<TcpStream> {
     open
 }
 
-/// P15: a quarter of the connections is reserved for outbound peers. A node without outbound peers
-/// counts as having the default eight, so it accepts 24 inbound.
-///
-/// Covers scenario P15.
-#[tokio::test(flavor = "multi_thread")]
-async fn inbound_peers_are_limited_to_three_per_outbound_slot() {
-    let node = Node::new(&[]).await;
-    let mut peers = Vec::new();
-    for _ in 0..30 {
-        let key = Keypair::generate_ed25519();
-        let peer = MockPeer::connect(node.socket(), &key, honest(node.chain.reader()));
-        peers.push(peer.await);
-    }
-    let closed = || peers.iter().filter(|peer| peer.is_closed()).count();
-    until("all inbound slots are filled", || node.peers() == 24).await;
-    until("the excess peers are disconnected", || closed() >= 6).await;
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!((node.peers(), closed()), (24, 6));
-    node.stop().await;
-}
-
 /// ```text
 /// 1 ─ a        both mine separately; once b's network is active again, the longer branch wins
 ///   └ b ─ b

@@ -97,6 +97,7 @@ impl From<NetworkConfig> for Config {
             minimum_work: config.minimum_work,
             agent: config.agent,
             controls: Controls::default(),
+            inbound_slots: super::limits::MAX_INBOUND,
             upnp: false,
             installation: super::Installation::default(),
         }

@@ -8,6 +8,7 @@ use quarry_core::primitives::Work;
 
 use super::condition::Condition;
 use super::controls::Controls;
+use super::limits::MAX_INBOUND;
 
 /// What the node's conditions need to know about its installation.
 #[derive(Debug, Clone, Default)]
@@ -31,6 +32,8 @@ pub(crate) struct Config {
     /// Also listen for QUIC on the same UDP ports, and prefer QUIC when dialing. Cannot be combined
     /// with a private network.
     pub(crate) quic: bool,
+    /// Maximum inbound connections, apart from those of manual and allowed peers.
+    pub(crate) inbound_slots: usize,
     /// Discover peers on the LAN with mDNS.
     pub(crate) mdns: bool,
     /// Discover peers with Kademlia random walks. Useful from about 50 nodes.
@@ -95,6 +98,7 @@ impl Config {
         Self {
             listen,
             quic: false,
+            inbound_slots: MAX_INBOUND,
             mdns: true,
             kademlia: false,
             external: Vec::new(),

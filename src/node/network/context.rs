@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 use super::behaviour::Behaviour;
 use super::limits::UNTRUSTED_LOG_LINES;
-use super::peers::{Misbehavior, Peer, PeerTable};
+use super::peers::{Misbehavior, Peer, PeerTable, Rejection};
 use super::relay::compact::ReconstructionId;
 use super::relay::gossip::Topics;
 use super::req_resp::{Envelope, HEADER_BYTES, Reply, ResponseMeter, Version};
@@ -95,8 +95,8 @@ pub(crate) struct Startup {
     /// Whether the node has configured peers, or is a replica of the Compose file.
     pub(crate) is_joining: bool,
     pub(crate) expects_peers: bool,
-    /// When a peer of the network to join last rejected us, and its address.
-    pub(crate) rejection: Option<(Duration, String)>,
+    /// When a peer of the network to join last rejected us.
+    pub(crate) rejection: Option<(Duration, Rejection)>,
 }
 
 /// The swarm, the connected peers and the node's other services, passed to each component call.

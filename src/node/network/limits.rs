@@ -17,10 +17,16 @@ pub(super) const CONNECT_TO_ALL: usize = 10;
 /// Maximum outbound connections. Twice the target, so that lost peers can be redialed while the
 /// regular slots are full; otherwise a network partition might never heal.
 pub(super) const MAX_OUTBOUND: u32 = 16;
-/// Upper bound on inbound slots. `peers::slots` computes the current limit.
-pub(super) const MAX_INBOUND: u32 = 40;
-/// Inbound connections briefly allowed over the limit, until eviction has picked a peer.
-pub(super) const INBOUND_OVERFLOW: u32 = 4;
+/// Inbound slots, which manual and allowed peers do not need. Each costs up to 5 MiB, if its peer
+/// is hostile (`docs/reference/p2p.md`).
+pub(super) const MAX_INBOUND: usize = 112;
+/// Peers without a slot that stay connected to learn that we are full. One more closes the oldest.
+pub(super) const MAX_REJECTED: usize = 8;
+/// Time for such a peer to request our status. An older node counts only our close as a rejection,
+/// so this is well below [`HANDSHAKE_TIMEOUT`].
+pub(super) const REJECTION_TIME: Duration = Duration::from_secs(2);
+/// Inbound connections allowed beyond the slots: those of rejected peers, and as many that are closing.
+pub(super) const INBOUND_OVERFLOW: usize = 2 * MAX_REJECTED;
 /// Maximum connections per peer. Both sides may dial at once, and a restarted peer may reconnect
 /// before we notice that its old connection is dead.
 pub(super) const MAX_PER_PEER: u32 = 2;
@@ -28,10 +34,13 @@ pub(super) const MAX_PER_PEER: u32 = 2;
 pub(super) const MAX_PENDING_INBOUND: u32 = 32;
 /// Maximum concurrent dials.
 pub(super) const MAX_PENDING_OUTBOUND: u32 = 16;
-/// Maximum inbound connections from one public IPv4 address or IPv6 /64.
-pub(super) const MAX_PER_IP: usize = 4;
-/// Maximum inbound connections from one public IPv4 /24 or IPv6 /48.
-pub(super) const MAX_PER_SUBNET: usize = 8;
+/// Maximum unfinished inbound handshakes from one public IPv4 address or IPv6 /64.
+pub(super) const MAX_PENDING_PER_IP: usize = 4;
+/// The same for one public IPv4 /24 or IPv6 /48.
+pub(super) const MAX_PENDING_PER_SUBNET: usize = 8;
+/// Each established connection allows its address and its subnet one more handshake, up to this
+/// number. A class behind one router then returns quickly, but cannot end the handshakes of others.
+pub(super) const MAX_EARNED_PENDING: usize = 12;
 
 /// Timeout for a dial, including transport handshakes. It is short because a dial started during an
 /// outage delays the next attempt.
@@ -52,17 +61,20 @@ pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long we avoid a peer that is on another chain or is not a Quarry node.
 pub(super) const INCOMPATIBLE_PEER_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// Maximum Yamux streams per connection: twice what all protocols need. A peer can send 256 KiB of
-/// unread data per stream, so this is the only bound on those buffers (16 MiB).
+/// Maximum Yamux streams per connection: twice what all protocols need.
 pub(super) const YAMUX_STREAMS: usize = 64;
+/// Received data that no stream has read, beyond which a TCP connection is not read. It exceeds a
+/// new stream's window of 256 KiB, so that Yamux still sees a violation of that window.
+pub(super) const MAX_UNREAD_BYTES: usize = 320 << 10;
 /// QUIC handshake timeout, after which we fall back to TCP, because some networks block UDP.
 pub(super) const QUIC_TIMEOUT: Duration = Duration::from_secs(2);
 /// QUIC receive window per stream. The default of 10 MB would let a few peers exhaust memory. This
 /// value still allows 2 MB/s at a round-trip time of 500 ms.
 pub(super) const QUIC_STREAM_BYTES: u32 = 1 << 20;
-/// QUIC receive window per connection.
-pub(super) const QUIC_CONNECTION_BYTES: u32 = 4 << 20;
-/// Capacity of the event queues between a connection and the swarm, in each direction.
+/// QUIC receive window per connection, which equals the most that a TCP connection buffers.
+pub(super) const QUIC_CONNECTION_BYTES: u32 = QUIC_STREAM_BYTES + MAX_UNREAD_BYTES as u32;
+/// Capacity of the event queue from the swarm to a connection. The other direction has no queue,
+/// because each of its events can be a gossip frame of 1 MiB.
 pub(super) const EVENT_BUFFER: usize = 64;
 
 /// mDNS query interval. With the default of 5 min, some nodes would take that long to meet.
@@ -159,13 +171,28 @@ pub(super) fn addresses_quota() -> TokenBucket {
 
 /// Per-peer quota for gossip messages that we ignore as redundant or unverifiable.
 ///
-/// Gossipsub caches each message ID for two minutes, so this bounds one connection's memory use to
+/// Gossipsub caches each message ID for two minutes, so this bounds a trusted peer's memory use to
 /// about 20 MB. Normal traffic has at most about ten ignored messages per second, from re-batched
 /// and rebroadcast transactions. Honest peers send hundreds while an attacker submits each
 /// transaction to many nodes in different batches, but never relay more than 80% of this quota.
 pub(super) fn ignored_quota() -> TokenBucket {
     TokenBucket::new(4_000, Duration::from_secs(10))
 }
+
+/// Per-connection quota, in bytes, for the state that an untrusted peer's gossip creates. It holds
+/// two small messages per second, so that a flood from other peers does not stop its payments.
+pub(super) fn gossip_state_quota() -> TokenBucket {
+    TokenBucket::new(16 << 10, Duration::from_secs(15))
+}
+
+/// Node-wide quota for what exceeds [`gossip_state_quota`]: 500 small messages or 4 MB per second.
+pub(super) fn shared_gossip_state_quota() -> TokenBucket {
+    TokenBucket::new(4 << 20, Duration::from_secs(15))
+}
+
+/// Maximum size of a relayed transaction batch, multiplied by the number of untrusted peers.
+/// Gossipsub queues a copy of 256 messages for each peer that does not read, which makes 128 MiB.
+pub(super) const MAX_BATCH_COPIES_BYTES: usize = 512 << 10;
 
 /// Node-wide quota, in bytes, for storing gossiped blocks whose chain has no more work than our
 /// tip. Honest forks stay far below it. When the chain stalls, competing blocks become cheap to

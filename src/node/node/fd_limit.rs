@@ -11,7 +11,7 @@ const WANTED: u64 = 1024;
 /// Desired limit with the Stratum server, which may have hundreds of clients.
 const WANTED_WITH_MINERS: u64 = 2048;
 /// Descriptors reserved for the databases, peers and HTTP servers. Stratum may use the rest.
-const RESERVED: u64 = 704;
+const RESERVED: u64 = 792;
 /// Minimum limit: enough for the database, the peers and a few clients.
 const MINIMUM: u64 = 192;
 
@@ -59,8 +59,8 @@ impl FdLimit {
             .max(self.connections())
     }
 
-    /// Returns the connection budget of each HTTP server: an eighth of the limit. Each server also
-    /// has its own maximum.
+    /// Returns the connection budget of each HTTP server, and of inbound peers: an eighth of the
+    /// limit. Each also has its own maximum.
     pub(super) fn connections(self) -> usize {
         usize::try_from(self.0 / 8).unwrap_or(usize::MAX)
     }
@@ -76,7 +76,7 @@ mod tests {
         let least = FdLimit::check(MINIMUM).unwrap();
         assert_eq!((least.connections(), least.miners()), (24, 24));
         let common = FdLimit::check(1024).unwrap();
-        assert_eq!((common.connections(), common.miners()), (128, 320));
+        assert_eq!((common.connections(), common.miners()), (128, 232));
         assert_eq!(FdLimit::check(u64::MAX).unwrap().connections() % 2, 1);
         let message = FdLimit::check(16).unwrap_err().to_string();
         assert!(

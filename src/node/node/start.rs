@@ -286,7 +286,9 @@ impl Starting<'_> {
         mempool: &MempoolHandle,
     ) -> Result<NetworkHandle, StartError> {
         let config = self.config;
+        let defaults = network::Config::new(config.network_dir().path(), listen);
         let settings = network::Config {
+            inbound_slots: defaults.inbound_slots.min(self.files.connections()),
             quic: config.quic,
             mdns: config.mdns,
             kademlia: config.kademlia,
@@ -298,7 +300,7 @@ impl Starting<'_> {
             network_key_file: config.network_key_file.clone(),
             minimum_work: config.minimum_work,
             controls: controls.clone(),
-            ..network::Config::new(config.network_dir().path(), listen)
+            ..defaults
         };
         let (chain, cancel) = (self.chain.clone(), self.cancel.clone());
         let (handle, task) = network::start(settings, chain, mempool.clone(), cancel)?;

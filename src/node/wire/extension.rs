@@ -27,6 +27,8 @@ pub(crate) struct MempoolFilter {
 pub(crate) enum Extension {
     /// In a status: the digest of the sender's mempool.
     MempoolDigest(u64),
+    /// In a rate-limited status response: the sender has no slot for the requester.
+    Full,
     /// In a blocks request: the first block may be sent as a compact block.
     WantCompact,
     /// In a mempool request: list the IDs of the page, among those that pass this filter.
@@ -47,6 +49,11 @@ impl Extension {
         match self {
             Self::MempoolDigest(digest) => proto::Status {
                 mempool_digest: digest.to_be_bytes().into(),
+                ..Default::default()
+            }
+            .encode_to_vec(),
+            Self::Full => proto::Status {
+                full: true,
                 ..Default::default()
             }
             .encode_to_vec(),
@@ -147,7 +154,11 @@ impl Extension {
 }
 
 fn of_status(bytes: &[u8]) -> Result<Option<Extension>, WireError> {
-    let digest = proto::Status::decode(bytes)?.mempool_digest;
+    let message = proto::Status::decode(bytes)?;
+    if message.rate_limited && message.full {
+        return Ok(Some(Extension::Full));
+    }
+    let digest = message.mempool_digest;
     let digests = split("mempool_digest", &digest, 1, u64::from_be_bytes)?;
     Ok(digests.map(|digests| Extension::MempoolDigest(digests[0])))
 }

@@ -23,7 +23,7 @@ use test_support::node::LIMIT;
 use tokio::sync::{mpsc, oneshot, watch};
 
 pub use link::{Secure, accept, negotiate, read_frame, secure, write_frame};
-pub use rpc::{Control, Graft, Message, Prune, Rpc, Subscription};
+pub use rpc::{Control, Graft, IHave, Message, Prune, Rpc, Subscription};
 
 pub type Stream = yamux::Stream;
 

@@ -22,7 +22,7 @@ use super::peers::ConnectionGate;
 use super::req_resp::{Codec, Version, info};
 use super::transport::{self, Bandwidth, NetworkKey, Shaper};
 use super::{Config, NetworkError};
-use crate::network::relay::gossip::{self, Heartbeat, NoIpTracking, Topics};
+use crate::network::relay::gossip::{self, Heartbeat, InboundQuota, NoIpTracking, Topics};
 use crate::wire::Protocol;
 
 /// All protocols of the node.
@@ -65,7 +65,7 @@ pub(crate) struct Behaviour {
     /// Peer address exchange.
     pub(crate) addresses: request_response::Behaviour<Codec>,
     /// Relay of new blocks and transactions.
-    pub(crate) gossip: NoIpTracking,
+    pub(crate) gossip: InboundQuota,
 }
 
 impl Behaviour {
@@ -177,7 +177,7 @@ fn behaviour(
         block_transactions: requests(chain, Protocol::BlockTransactions),
         mempool: requests(chain, Protocol::Mempool),
         addresses: requests(chain, Protocol::Addresses),
-        gossip: NoIpTracking(gossip::build(&Topics::new(chain), heartbeat)?),
+        gossip: InboundQuota::new(NoIpTracking(gossip::build(&Topics::new(chain), heartbeat)?)),
     })
 }
 
@@ -203,7 +203,7 @@ pub(crate) fn build(
         .with_swarm_config(|config| {
             config
                 .with_idle_connection_timeout(IDLE_TIMEOUT)
-                .with_per_connection_event_buffer_size(EVENT_BUFFER)
+                .with_per_connection_event_buffer_size(0)
                 .with_notify_handler_buffer_size(
                     EVENT_BUFFER.try_into().expect("the constant is not zero"),
                 )

@@ -21,6 +21,7 @@ use crate::network::context::Context;
 use crate::network::discovery::driver::Discovery;
 use crate::network::discovery::driver::PortMapping;
 use crate::network::discovery::{MulticastCheck, ip_of, is_dialable};
+use crate::network::limits::MAX_INBOUND;
 use crate::network::peers::{Dialer, Peer};
 use crate::network::req_resp::info::Info;
 use crate::network::sync::driver::SyncDriver;
@@ -160,7 +161,8 @@ impl Diagnoser {
             self.deep_reorg.clone(),
             self.clocks.condition(ctx),
             future_tip(chain, time, &ctx.config.installation.flags),
-            rejection(ctx),
+            rejection(ctx, dialer),
+            full(ctx),
             upnp.condition(ctx, addresses, now),
             self.low_disk_space.clone(),
             Condition::undelivered(progress),
@@ -267,7 +269,8 @@ fn explain_isolation(ctx: &Context, dialer: &Dialer, has_had_peers: bool, found:
     } else {
         ctx.last_failure.clone().map(|cause| (cause, check.into()))
     };
-    let is_ordinary = fault.is_none();
+    // A rejection has a warning of its own.
+    let is_ordinary = fault.is_none() || dialer.rejection(|_| false).is_some();
     let lan = ctx.lan_failure.as_ref().filter(|it| swarm.is_on_lan(&it.0));
     let fault =
         fault.or(lan.map(|it| (format!("mDNS has found a node at {}", it.1), check.into())));
@@ -288,12 +291,45 @@ fn explain_isolation(ctx: &Context, dialer: &Dialer, has_had_peers: bool, found:
     found.conditions.extend(remembered);
 }
 
-fn rejection(ctx: &Context) -> Option<Condition> {
-    let (_, at) = ctx.startup.as_ref()?.rejection.as_ref()?;
+/// The condition of a node that a configured peer rejects, whether or not it has other peers.
+fn rejection(ctx: &Context, dialer: &Dialer) -> Option<Condition> {
     let flags = &ctx.config.installation.flags;
-    let cause = format!("the peer at {at} rejects this new node, so mining waits for its chain");
-    let remedy = format!("wait; or, to start another chain, run: quarry{flags} mine 1");
-    (ctx.chain.reader().tip().height == 0).then(|| Condition::new("rejected", cause, remedy))
+    let at_start = ctx.startup.as_ref().and_then(|it| it.rejection.as_ref());
+    if let Some((_, rejection)) = at_start.filter(|_| ctx.chain.reader().tip().height == 0) {
+        let (at, reason) = (&rejection.at, rejection.reason());
+        let cause = format!(
+            "the peer at {at} rejects this new node ({reason}), so mining waits for its chain"
+        );
+        let remedy =
+            format!("wait, or add another peer; to start another chain, run: quarry{flags} mine 1");
+        return Some(Condition::new("rejected", cause, remedy));
+    }
+    let has_accepted = |id: &PeerId| ctx.peers.get(id).is_some_and(|it| it.status.is_some());
+    let rejection = dialer.rejection(has_accepted)?;
+    let (at, reason) = (&rejection.at, rejection.reason());
+    let cause =
+        format!("the peer at {at} rejects this node ({reason}), so their chains can differ");
+    let remedy = format!(
+        "the node keeps trying; to use another node of that network, run: quarry{flags} peers add \
+         HOST:PORT"
+    );
+    Some(Condition::new("rejected", cause, remedy))
+}
+
+fn full(ctx: &Context) -> Option<Condition> {
+    let (slots, flags) = (ctx.config.inbound_slots, &ctx.config.installation.flags);
+    (!ctx.is_restricted() && ctx.peers.used_inbound_slots() >= slots).then(|| {
+        let mut cause =
+            format!("this node is full: all {slots} slots for inbound peers are in use");
+        if slots < MAX_INBOUND {
+            cause += &format!(", and `ulimit -Hn 1024` would allow {MAX_INBOUND}");
+        }
+        let remedy = format!(
+            "let further nodes join a second reachable node; to connect the two, run: \
+             quarry{flags} peers add HOST:PORT"
+        );
+        Condition::new("full", cause, remedy)
+    })
 }
 
 /// Why a node that has met no failure has no peers.

@@ -8,9 +8,9 @@ use std::collections::{HashMap, HashSet};
 use libp2p::PeerId;
 use libp2p::swarm::ConnectionId;
 
-use super::Slots;
 use crate::network::limits::{
-    INBOUND_OVERFLOW, MAX_OUTBOUND, MAX_PENDING_INBOUND, MAX_PENDING_OUTBOUND, MAX_PER_PEER,
+    INBOUND_OVERFLOW, MAX_INBOUND, MAX_OUTBOUND, MAX_PENDING_INBOUND, MAX_PENDING_OUTBOUND,
+    MAX_PER_PEER,
 };
 
 /// The reason for denying a connection.
@@ -28,7 +28,7 @@ pub(super) enum Direction {
 /// Pending and established connections, with their limits.
 #[derive(Debug)]
 pub(super) struct ConnectionCounts {
-    max_inbound: u32,
+    inbound_slots: usize,
     /// Pending inbound connections allowed above [`MAX_PENDING_INBOUND`].
     extra_pending: u32,
     /// Manual peers, which are exempt from the limits.
@@ -40,22 +40,23 @@ pub(super) struct ConnectionCounts {
 
 impl Default for ConnectionCounts {
     fn default() -> Self {
-        let mut counts = Self {
-            max_inbound: 0,
+        Self {
+            inbound_slots: MAX_INBOUND,
             extra_pending: 0,
             manual: HashSet::new(),
             pending: HashMap::new(),
             established: HashMap::new(),
-        };
-        counts.set_slots(Slots::new(0, 0));
-        counts
+        }
     }
 }
 
 impl ConnectionCounts {
-    /// Updates the inbound limit. Existing connections are not affected.
-    pub(super) fn set_slots(&mut self, slots: Slots) {
-        self.max_inbound = slots.inbound + INBOUND_OVERFLOW;
+    pub(super) fn set_inbound_slots(&mut self, slots: usize) {
+        self.inbound_slots = slots;
+    }
+
+    pub(super) fn is_established(&self, id: &ConnectionId) -> bool {
+        self.established.contains_key(id)
     }
 
     /// Allows `count` more pending inbound connections than usual.
@@ -112,12 +113,16 @@ impl ConnectionCounts {
         if self.is_manual(peer) {
             return Ok(());
         }
-        let limit = match direction {
-            Direction::Inbound => self.max_inbound,
-            Direction::Outbound => MAX_OUTBOUND,
-        };
         let all = self.established.values();
-        if number(all.clone().filter(|(_, other)| *other == direction)) >= limit {
+        let same = all.clone().filter(|(_, other)| *other == direction);
+        let is_full = match direction {
+            Direction::Inbound => {
+                let counted = same.filter(|(other, _)| !self.is_manual(other));
+                counted.count() >= self.inbound_slots + INBOUND_OVERFLOW
+            }
+            Direction::Outbound => number(same) >= MAX_OUTBOUND,
+        };
+        if is_full {
             return Err(Denied("no free connection slot"));
         }
         if number(all.filter(|(other, _)| other == peer)) >= MAX_PER_PEER {
@@ -157,6 +162,7 @@ mod tests {
     #[test]
     fn slots_are_acquired_and_released() {
         let mut counts = ConnectionCounts::default();
+        counts.set_inbound_slots(24);
         let mut connect = |at: usize, peer: PeerId, direction| {
             let taken = counts.begin(id(at), direction);
             let taken = taken.and_then(|()| counts.check(id(at), &peer, direction));
@@ -166,8 +172,7 @@ mod tests {
             taken.is_ok()
         };
         let called = (0..100).filter(|at| connect(*at, PeerId::random(), Direction::Inbound));
-        let slots = usize::try_from(Slots::new(0, 0).inbound + INBOUND_OVERFLOW).unwrap();
-        assert_eq!(called.count(), slots);
+        assert_eq!(called.count(), 24 + INBOUND_OVERFLOW);
         let twice = PeerId::random();
         let both = (100..110).filter(|at| connect(*at, twice, Direction::Outbound));
         assert_eq!(both.count(), 2);

@@ -20,10 +20,11 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId};
 
 use super::connection_counts::{ConnectionCounts, Denied, Direction};
-use super::{BanTarget, Slots, Subnet};
+use super::eviction::{HOST, SUBNET, prefix};
+use super::{BanTarget, Subnet};
 use crate::chain::{Clock, system_clock};
 use crate::network::discovery::{ip_of, is_local};
-use crate::network::limits::{MAX_PER_IP, MAX_PER_SUBNET};
+use crate::network::limits::{MAX_EARNED_PENDING, MAX_PENDING_PER_IP, MAX_PENDING_PER_SUBNET};
 use crate::network::transport::Handshakes;
 
 /// Maximum number of blocked peers, and of blocked subnets. The earliest to expire is evicted.
@@ -38,7 +39,7 @@ impl Default for BanClock {
     }
 }
 
-/// Enforces the list of allowed peers, bans, per-IP limits and connection slots.
+/// Enforces the list of allowed peers, bans, and the limits on handshakes and connections.
 #[derive(Default)]
 pub(crate) struct ConnectionGate {
     clock: BanClock,
@@ -107,9 +108,8 @@ impl ConnectionGate {
         self.is_restricted() && !self.is_allowed(peer)
     }
 
-    /// Updates the inbound connection limit.
-    pub(crate) fn set_slots(&mut self, slots: Slots) {
-        self.counts.set_slots(slots);
+    pub(crate) fn set_inbound_slots(&mut self, slots: usize) {
+        self.counts.set_inbound_slots(slots);
     }
 
     /// Marks a manual peer: lifts any block on it and exempts it from slot limits.
@@ -230,32 +230,19 @@ impl ConnectionGate {
         if is_local(ip) {
             return Ok(());
         }
-        let same = |bits| {
+        let is_busy = |bits, limit: usize| {
             let key = prefix(ip, bits);
-            self.inbound
-                .values()
-                .filter(|other| prefix(**other, bits) == key)
-                .count()
+            let same = self.inbound.iter().filter(|it| prefix(*it.1, bits) == key);
+            let established = same.clone().filter(|it| self.counts.is_established(it.0));
+            let established = established.count();
+            same.count() - established >= limit + established.min(MAX_EARNED_PENDING)
         };
-        if same(HOST) >= MAX_PER_IP {
-            return Err(Denied("too many connections from this IP"));
-        }
-        if same(SUBNET) >= MAX_PER_SUBNET {
-            return Err(Denied("too many connections from this subnet"));
+        if is_busy(HOST, MAX_PENDING_PER_IP) || is_busy(SUBNET, MAX_PENDING_PER_SUBNET) {
+            return Err(Denied(
+                "its address or subnet has too many unfinished handshakes",
+            ));
         }
         Ok(())
-    }
-}
-
-/// The (IPv4, IPv6) prefix lengths that count as one host and as one subnet.
-const HOST: (u32, u32) = (32, 64);
-const SUBNET: (u32, u32) = (24, 48);
-
-/// The prefix of an address. IPv4 and IPv6 prefixes never compare equal.
-fn prefix(ip: IpAddr, bits: (u32, u32)) -> (bool, u128) {
-    match ip {
-        IpAddr::V4(ip) => (false, u128::from(ip.to_bits() >> (32 - bits.0))),
-        IpAddr::V6(ip) => (true, ip.to_bits() >> (128 - bits.1)),
     }
 }
 
@@ -398,7 +385,7 @@ mod tests {
         comes_in.is_ok()
     }
 
-    /// P8: one IP address cannot take all inbound slots.
+    /// P8: one IP address cannot occupy all handshakes.
     ///
     /// Covers scenario P8.
     #[test]
@@ -416,6 +403,24 @@ mod tests {
         assert!((200..300).all(|i| try_connect(&mut gate, i, "/ip4/127.0.0.1")));
     }
 
+    /// Covers scenario P8.
+    #[test]
+    fn established_peers_earn_their_address_more_handshakes_but_never_all() {
+        let mut gate = ConnectionGate::default();
+        for id in 0..100 {
+            assert!(try_connect(&mut gate, id, "/ip4/9.9.9.9"), "{id}");
+            let id = ConnectionId::new_unchecked(id);
+            gate.counts
+                .established(id, PeerId::random(), Direction::Inbound);
+        }
+        let from_host = (100..200).filter(|id| try_connect(&mut gate, *id, "/ip4/9.9.9.9"));
+        assert_eq!(from_host.count(), 16);
+        let from = |id: usize| format!("/ip4/9.9.9.{}", id - 100);
+        let from_subnet = (200..300).filter(|id| try_connect(&mut gate, *id, &from(*id)));
+        assert_eq!(from_subnet.count(), 4);
+        assert!(try_connect(&mut gate, 300, "/ip4/9.9.8.9"));
+    }
+
     /// P8: 10,000 connections from distinct addresses in 40 subnets. Existing connections keep
     /// their slots, and a freed slot is reused.
     ///
@@ -428,7 +433,7 @@ mod tests {
         let taken: Vec<_> = (1..=10_000)
             .filter(|i| try_connect(&mut gate, *i, &from(*i)))
             .collect();
-        assert_eq!(taken.len(), 40 * MAX_PER_SUBNET);
+        assert_eq!(taken.len(), 40 * MAX_PENDING_PER_SUBNET);
         assert_eq!(
             gate.inbound.len(),
             1 + taken.len(),

@@ -1,162 +1,178 @@
-//! Inbound peer eviction, after Bitcoin Core's `node/eviction.cpp`.
+//! Shares the inbound slots of a full node among netgroups, subnets and addresses.
 //!
-//! Connections are cheap, so without eviction an attacker could hold all inbound slots forever.
-//! Peers are protected by properties that are hard to fake: a randomly favoured netgroup, low
-//! latency, first relay of transactions or blocks, and connection age. Of the rest, the youngest in
-//! the netgroup with the most connections is evicted.
+//! Connections are cheap, so without eviction one attacker could hold all slots forever. Bitcoin
+//! Core evicts a peer for every new one, but the peers of a hub have nowhere else to go, and would
+//! evict each other in a circle. Here, each eviction makes the shares more equal, so evictions end.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
-use std::hash::BuildHasher;
+use std::net::IpAddr;
 use std::time::Duration;
 
-use crate::network::discovery::NetGroup;
+use ipnet::IpNet;
+use itertools::Itertools;
 
-/// Peers protected per criterion. The four criteria leave a third of the minimum 24 slots.
-const PROTECTED: usize = 4;
+use crate::network::discovery::is_local;
 
-/// An inbound peer that may be evicted.
+/// The (IPv4, IPv6) prefix lengths of one netgroup, one subnet and one host.
+const NETGROUP: (u8, u8) = (16, 32);
+pub(super) const SUBNET: (u8, u8) = (24, 48);
+pub(super) const HOST: (u8, u8) = (32, 64);
+
+pub(super) fn prefix(ip: IpAddr, bits: (u8, u8)) -> IpNet {
+    let ip = ip.to_canonical();
+    IpNet::new_assert(ip, if ip.is_ipv4() { bits.0 } else { bits.1 }).trunc()
+}
+
+/// An inbound connection that may be evicted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct EvictionCandidate<P> {
     pub(crate) peer: P,
-    pub(crate) group: NetGroup,
+    pub(crate) ip: IpAddr,
     pub(crate) since: Duration,
-    /// Minimum ping time.
-    pub(crate) latency: Option<Duration>,
     /// When the peer was last the first to relay a block.
     pub(crate) block: Option<Duration>,
     /// When the peer was last the first to relay transactions.
     pub(crate) transactions: Option<Duration>,
 }
 
-/// Selects the peer to evict, or `None` if all are protected. `salt` must be secret and constant
-/// while the node runs.
-pub(crate) fn evict<P: Copy>(
-    salt: &impl BuildHasher,
-    candidates: Vec<EvictionCandidate<P>>,
-) -> Option<P> {
-    let mut sizes: HashMap<NetGroup, usize> = HashMap::new();
-    for candidate in &candidates {
-        *sizes.entry(candidate.group).or_default() += 1;
+/// Selects the peer that gives its slot to a new peer at `ip`, or `None` to reject the new peer.
+///
+/// A peer of the LAN always gets a slot. Another peer gets one if some netgroup has at least two
+/// more than its own, or else some subnet of its netgroup, or else some host of its subnet.
+pub(crate) fn evict<P: Copy>(ip: IpAddr, mut candidates: Vec<EvictionCandidate<P>>) -> Option<P> {
+    let mut gets_slot = is_local(ip);
+    for bits in [NETGROUP, SUBNET, HOST] {
+        let shares = candidates.iter().counts_by(|it| prefix(it.ip, bits));
+        let (largest, most) = shares.iter().max_by_key(|(_, share)| **share)?;
+        let of_new_peer = prefix(ip, bits);
+        gets_slot |= *most >= shares.get(&of_new_peer).unwrap_or(&0) + 2;
+        let chosen = if gets_slot { *largest } else { of_new_peer };
+        candidates.retain(|it| prefix(it.ip, bits) == chosen);
     }
-    let mut left = candidates;
-    protect(&mut left, PROTECTED, |candidate| {
-        Some(salt.hash_one(candidate.group))
-    });
-    protect(&mut left, PROTECTED, |candidate| candidate.latency);
-    protect(&mut left, PROTECTED, |candidate| {
-        candidate.transactions.map(Reverse)
-    });
-    protect(&mut left, PROTECTED, |candidate| {
-        candidate.block.map(Reverse)
-    });
-    let half = left.len() / 2;
-    protect(&mut left, half, |candidate| Some(candidate.since));
-    let last = left
-        .iter()
-        .max_by_key(|candidate| (sizes.get(&candidate.group).copied(), candidate.since));
-    last.map(|candidate| candidate.peer)
-}
-
-/// Removes from the candidates the `count` lowest-ranked peers that have a rank.
-fn protect<P, K: Ord>(
-    left: &mut Vec<EvictionCandidate<P>>,
-    count: usize,
-    rank: impl Fn(&EvictionCandidate<P>) -> Option<K>,
-) {
-    left.sort_by_key(|candidate| {
-        let rank = rank(candidate);
-        (rank.is_none(), rank)
-    });
-    let ranked = left
-        .iter()
-        .take_while(|candidate| rank(candidate).is_some());
-    let count = ranked.count().min(count);
-    left.drain(..count);
+    let usefulness = |it: &&EvictionCandidate<P>| (it.block, it.transactions, Reverse(it.since));
+    let least_useful = candidates.iter().min_by_key(usefulness);
+    least_useful.filter(|_| gets_slot).map(|it| it.peer)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::hash::{BuildHasherDefault, DefaultHasher};
+    use proptest::prelude::*;
 
     use super::*;
     use crate::network::testing::ms;
 
-    /// A deterministic salt.
-    type Fixed = BuildHasherDefault<DefaultHasher>;
-
-    fn candidate(peer: u16, group: u16, since: u64) -> EvictionCandidate<u16> {
+    fn candidate(peer: usize, ip: IpAddr) -> EvictionCandidate<usize> {
         EvictionCandidate {
             peer,
-            group: NetGroup::V4(group),
-            since: ms(since),
-            latency: None,
+            ip,
+            since: ms(peer as u64),
             block: None,
             transactions: None,
         }
     }
 
-    /// P8: attackers in four netgroups hold all slots, have the lowest latency and always relay
-    /// transactions. Honest peers relay blocks. Both kinds keep connecting alternately.
+    fn candidates(ips: &[&str]) -> Vec<EvictionCandidate<usize>> {
+        let numbered = ips.iter().enumerate();
+        numbered
+            .map(|(peer, ip)| candidate(peer, ip.parse().unwrap()))
+            .collect()
+    }
+
+    fn evicted(new_ip: &str, ips: &[&str]) -> Option<usize> {
+        evict(new_ip.parse().unwrap(), candidates(ips))
+    }
+
+    /// P8: attackers in four netgroups hold all slots, and are always the first to relay. Both
+    /// they and honest peers keep connecting alternately.
     ///
     /// Covers scenario P8.
     #[test]
     fn honest_peers_regain_slots_from_few_netgroups() {
-        let salt = Fixed::default();
-        for slots in [24, 40_u16] {
-            let mut candidates: Vec<_> = (0..slots)
-                .map(|peer| candidate(peer, peer % 4, u64::from(peer)))
-                .collect();
-            for time in slots..slots + 400 {
-                let now = u64::from(time);
-                for old in &mut candidates {
-                    let NetGroup::V4(group) = old.group else {
-                        continue;
-                    };
-                    let is_honest = group >= 4;
-                    old.latency =
-                        Some(ms(if is_honest { 30 } else { 5 } + u64::from(old.peer % 7)));
-                    if !is_honest {
-                        old.transactions = Some(ms(now));
-                    } else if (old.peer + time) % 3 == 0 {
-                        old.block = Some(ms(now));
-                    }
+        let attacker = |peer: usize| IpAddr::from([9, peer as u8 / 2 % 4, peer as u8, 1]);
+        for slots in [24, 40, 112] {
+            let mut held: Vec<_> = (0..slots).map(|it| candidate(it, attacker(it))).collect();
+            let is_attacker = |it: &EvictionCandidate<usize>| it.ip < IpAddr::from([10, 0, 0, 0]);
+            for peer in slots..slots + 400 {
+                for old in held.iter_mut().filter(|it| is_attacker(it)) {
+                    old.block = Some(ms(peer as u64));
                 }
-                let is_honest = time % 2 == 0;
-                let group = if is_honest { time } else { time / 2 % 4 };
-                let evicted = evict(&salt, candidates.clone()).expect("a peer is evicted");
-                candidates.retain(|old| old.peer != evicted);
-                candidates.push(candidate(time, group, now));
+                let honest = IpAddr::from([20, (peer / 2) as u8, 0, 1]);
+                let ip = if peer % 2 == 0 {
+                    honest
+                } else {
+                    attacker(peer)
+                };
+                if let Some(gone) = evict(ip, held.clone()) {
+                    held.retain(|old| old.peer != gone);
+                    held.push(candidate(peer, ip));
+                }
             }
-            let honest = candidates.iter().filter(|one| one.group >= NetGroup::V4(4));
-            let honest = honest.count();
-            assert!(honest * 4 >= usize::from(slots), "{honest} of {slots}");
+            assert_eq!(held.iter().filter(|it| is_attacker(it)).count(), 4);
         }
     }
 
+    /// Covers scenario P8.
     #[test]
-    fn each_criterion_protects_and_largest_netgroup_is_evicted() {
-        let salt = Fixed::default();
-        let alone = vec![candidate(1, 1, 1)];
-        assert_eq!(evict(&salt, alone), None);
-        // Ten old peers in one netgroup, one peer in another, then one more in the first.
-        let mut candidates: Vec<_> = (0..10)
-            .map(|peer| candidate(peer, 1, u64::from(peer)))
-            .collect();
-        candidates.push(candidate(10, 2, 10));
-        candidates.push(candidate(11, 1, 11));
-        let evicted = evict(&salt, candidates.clone()).expect("not all peers are protected");
-        assert!(evicted != 10, "the small netgroup is not chosen");
-        for criterion in 0..3 {
-            let mut better = candidates.clone();
-            let of_it = better.iter_mut().find(|one| one.peer == evicted);
-            let of_it = of_it.expect("the evicted peer is a candidate");
-            match criterion {
-                0 => of_it.latency = Some(ms(1)),
-                1 => of_it.block = Some(ms(1)),
-                _ => of_it.transactions = Some(ms(1)),
-            }
-            assert_ne!(evict(&salt, better), Some(evicted));
+    fn one_address_or_subnet_keeps_nobody_else_out() {
+        let host = ["9.9.9.9"; 3];
+        for other in [
+            "9.9.9.8",
+            "9.9.8.9",
+            "9.8.9.9",
+            "2001:db8::1",
+            "192.168.0.2",
+        ] {
+            assert_eq!(evicted(other, &host), Some(2), "{other}");
+        }
+        assert_eq!(evicted("9.9.9.9", &host), None);
+        assert_eq!(evicted("::ffff:9.9.9.9", &host), None);
+        let subnet = ["9.9.9.1", "9.9.9.2", "9.9.9.3"];
+        assert!(evicted("9.9.8.1", &subnet).is_some());
+        assert_eq!(evicted("9.9.9.4", &subnet), None);
+        let one_host = ["2001:db8::1", "2001:db8::2"];
+        assert_eq!(evicted("2001:db8::3", &one_host), None);
+        assert_eq!(evicted("2001:db8:0:1::1", &one_host), Some(1));
+    }
+
+    #[test]
+    fn homes_keep_their_slots_except_against_the_lan() {
+        let homes = ["9.1.0.1", "9.2.0.1", "9.3.0.1"];
+        assert_eq!(evicted("9.4.0.1", &homes), None);
+        assert!(evicted("192.168.0.2", &homes).is_some());
+        assert_eq!(evicted("192.168.0.2", &[]), None);
+    }
+
+    #[test]
+    fn least_useful_peer_of_the_most_crowded_address_is_evicted() {
+        let mut held = candidates(&["9.9.9.9", "9.9.9.9", "9.9.9.9", "9.9.9.1", "9.9.1.1"]);
+        let new_ip = IpAddr::from([8, 8, 8, 8]);
+        assert_eq!(evict(new_ip, held.clone()), Some(2));
+        held[2].block = Some(ms(1));
+        assert_eq!(evict(new_ip, held.clone()), Some(1));
+        held[1].transactions = Some(ms(2));
+        assert_eq!(evict(new_ip, held), Some(0));
+    }
+
+    proptest! {
+        #[test]
+        fn evictions_end_although_every_peer_keeps_returning(
+            ips in prop::collection::vec([9..10_u8, 0..3, 0..3, 0..3], 9..40)
+        ) {
+            let numbered = ips.into_iter().enumerate();
+            let mut held: Vec<_> = numbered.map(|(at, ip)| candidate(at, ip.into())).collect();
+            let mut outside = held.split_off(8);
+            let mut round = || {
+                let mut evictions = 0;
+                for waiting in &mut outside {
+                    if let Some(gone) = evict(waiting.ip, held.clone()) {
+                        let slot = held.iter_mut().find(|it| it.peer == gone).unwrap();
+                        std::mem::swap(slot, waiting);
+                        evictions += 1;
+                    }
+                }
+                evictions
+            };
+            prop_assert!((0..8).any(|_| round() == 0));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Peer management: which peers to have, and when to close or ban them.
 //!
-//! `finder`, `dialer` and `stale_tip` decide whom to dial. `connection_gate` admits a connection
-//! within the limits of `slots` and `connection_counts`, and `eviction` makes room. The peer enters
+//! `finder`, `dialer`, `slots` and `stale_tip` decide whom to dial. `connection_gate` admits a connection
+//! within the limits of `connection_counts`, and `eviction` shares the slots. The peer enters
 //! the `table`, and sends its tip in `driver::status_exchange`, which passes it to sync. `score`
 //! adds up its misbehavior and decides on a ban, which `driver::bans` carries out and `bans`
 //! remembers.
@@ -23,11 +23,11 @@ mod table;
 pub(super) use bans::Bans;
 pub use bans::{BanEntry, BanTarget, Subnet};
 pub(super) use connection_gate::ConnectionGate;
-pub(super) use dialer::{Dialer, DisconnectReason, Source, TargetId};
+pub(super) use dialer::{Dialer, DisconnectReason, Rejection, Source, TargetId};
 pub(super) use eviction::evict;
 pub(super) use finder::{PeerFinder, wants_addresses};
 pub use identity::check_identity;
 pub(super) use identity::load_or_create as load_or_create_identity;
 pub use score::{BanAction, Misbehavior, Scores};
-pub(super) use slots::{Slots, select_surplus};
+pub(super) use slots::select_surplus;
 pub(super) use table::{Connection, Peer, PeerTable, StatusRequest};

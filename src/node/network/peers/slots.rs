@@ -1,47 +1,13 @@
-//! Inbound and outbound connection slots. An attacker cannot choose our outbound peers, so they
-//! make up at least a quarter of all connections.
+//! Keeps outbound connection slots free.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash};
 
 use crate::network::discovery::NetGroup;
-use crate::network::limits::{MAX_INBOUND, MAX_OUTBOUND, OUTBOUND_TARGET};
+use crate::network::limits::MAX_OUTBOUND;
 
-/// Maximum inbound connections per outbound connection.
-const SHARE: usize = 3;
-/// Maximum outbound connections above [`OUTBOUND_TARGET`], for any reason.
-const MAX_EXTRA: usize = MAX_OUTBOUND as usize - OUTBOUND_TARGET;
 /// Outbound slots kept free for redialing lost peers.
 const SPARE: usize = 2;
-
-/// The connection limits that follow from the current peer counts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Slots {
-    /// Current inbound limit. It assumes at least [`OUTBOUND_TARGET`] outbound peers, because the
-    /// first node of a network has none and must still accept connections.
-    pub(crate) inbound: u32,
-    /// Extra outbound connections wanted in order to raise the inbound limit.
-    pub(crate) extra: usize,
-}
-
-impl Slots {
-    pub(crate) fn new(inbound: usize, outbound: usize) -> Self {
-        let share = SHARE * outbound.max(OUTBOUND_TARGET);
-        Self {
-            inbound: u32::try_from(share).map_or(MAX_INBOUND, |share| share.min(MAX_INBOUND)),
-            extra: (inbound + 1)
-                .div_ceil(SHARE)
-                .saturating_sub(OUTBOUND_TARGET)
-                .min(MAX_EXTRA - SPARE),
-        }
-    }
-
-    /// Total extra outbound connections: [`Self::extra`] plus `stale` for a stale tip. They add up
-    /// so that a stale tip brings a new peer even when extra slots are already in use.
-    pub(crate) fn extra_with(self, stale: usize) -> usize {
-        (self.extra + stale).min(MAX_EXTRA)
-    }
-}
 
 /// Selects an outbound connection to close when there are more than `enough` plus [`SPARE`].
 ///
@@ -74,34 +40,7 @@ mod tests {
     use std::hash::RandomState;
 
     use super::*;
-
-    /// P15: starting from no inbound peers, fill inbound slots and add outbound peers as requested.
-    ///
-    /// Covers scenario P15.
-    #[test]
-    fn at_least_a_quarter_of_connections_are_outbound() {
-        let (mut inbound, mut outbound) = (0, OUTBOUND_TARGET);
-        for _ in 0..100 {
-            let slots = Slots::new(inbound, outbound);
-            if inbound < slots.inbound as usize {
-                inbound += 1;
-            }
-            assert!(outbound * 4 >= inbound + outbound, "{inbound} {outbound}");
-            outbound = outbound.max(OUTBOUND_TARGET + slots.extra);
-        }
-        assert_eq!(inbound, MAX_INBOUND as usize, "all inbound slots are used");
-        assert!(outbound < MAX_OUTBOUND as usize);
-        // A node with few outbound peers gets the inbound limit for eight.
-        assert_eq!(Slots::new(24, 3).inbound, 24);
-        assert_eq!(
-            Slots::new(24, 8),
-            Slots {
-                inbound: 24,
-                extra: 1
-            }
-        );
-        assert_eq!(Slots::new(2, 2).extra, 0);
-    }
+    use crate::network::limits::OUTBOUND_TARGET;
 
     /// P15: outbound connections above the target must eventually be closed.
     ///
@@ -138,18 +77,5 @@ mod tests {
         }
         assert_eq!(outbound.len(), limit);
         assert_eq!(select_surplus(OUTBOUND_TARGET, &salt, &outbound), None);
-    }
-
-    /// P15: a stale tip must add a connection even when full inbound slots already require extras.
-    ///
-    /// Covers scenario P15.
-    #[test]
-    fn stale_tip_adds_to_extra_outbound_slots() {
-        assert_eq!(Slots::new(2, 8).extra_with(0), 0);
-        assert_eq!(Slots::new(2, 8).extra_with(1), 1);
-        assert_eq!(Slots::new(24, 8).extra_with(1), 2);
-        let full = Slots::new(40, 14);
-        assert_eq!(full.extra_with(1), full.extra + 1);
-        assert_eq!(OUTBOUND_TARGET + full.extra_with(4), MAX_OUTBOUND as usize);
     }
 }

@@ -111,6 +111,10 @@ pub(crate) struct Peer {
     pub(crate) local: bool,
     /// Whether we are disconnecting the peer to free a slot.
     pub(crate) evicted: bool,
+    /// Whether the peer has got no slot, and is connected only to learn that.
+    pub(crate) lacks_slot: bool,
+    /// Whether the peer has reported that it has no slot for us.
+    pub(crate) is_full: bool,
     /// Gossip messages, requests and responses received.
     pub(crate) received: u64,
     /// Requests and responses sent.
@@ -195,6 +199,8 @@ impl Peer {
             manual,
             local: ip.is_some_and(is_local),
             evicted: false,
+            lacks_slot: false,
+            is_full: false,
             received: 0,
             sent: 0,
             serving: 0,
@@ -361,26 +367,28 @@ impl PeerTable {
         groups.filter(|group| *group != NetGroup::Local).collect()
     }
 
-    /// Number of inbound peers, excluding those being evicted.
-    pub(crate) fn inbound(&self) -> usize {
-        let inbound = |peer: &&Peer| peer.inbound() && !peer.evicted;
-        self.peers.values().filter(inbound).count()
+    /// The connections that occupy an inbound slot.
+    fn slots(&self) -> impl Iterator<Item = (&PeerId, &Peer, &Connection)> {
+        self.peers
+            .iter()
+            .filter(|(_, peer)| !(peer.manual || peer.evicted || peer.lacks_slot))
+            .flat_map(|(id, peer)| peer.connections.iter().map(move |link| (id, peer, link)))
+            .filter(|(.., link)| link.inbound)
     }
 
-    /// The inbound peers that may be evicted: those that are neither manual nor local.
+    pub(crate) fn used_inbound_slots(&self) -> usize {
+        self.slots().count()
+    }
+
+    /// The slots that a new peer may take: those of public inbound peers.
     pub(crate) fn eviction_candidates(&self) -> Vec<EvictionCandidate<PeerId>> {
-        let public = self
-            .peers
-            .iter()
-            .filter(|(_, peer)| peer.inbound() && !peer.local && !peer.manual && !peer.evicted);
-        public
-            .filter_map(|(id, peer)| {
-                let connection = peer.connections.first()?;
+        self.slots()
+            .filter(|(_, peer, _)| peer.inbound() && !peer.local)
+            .filter_map(|(id, peer, connection)| {
                 Some(EvictionCandidate {
                     peer: *id,
-                    group: NetGroup::of_address(&connection.address)?,
+                    ip: ip_of(&connection.address)?,
                     since: connection.since,
-                    latency: peer.min_latency,
                     block: peer.block_at,
                     transactions: peer.transactions_at,
                 })

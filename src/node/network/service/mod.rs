@@ -216,7 +216,7 @@ impl Service {
                 ..
             } => {
                 self.connections.on_closed(connection_id);
-                let dialer = &self.dialing.dialer;
+                let dialer = &mut self.dialing.dialer;
                 if let Some(peer) =
                     connections::on_disconnected(ctx, dialer, peer_id, connection_id, cause)
                 {
@@ -254,9 +254,14 @@ impl Service {
             SwarmEvent::ListenerError { error, .. } => {
                 log::warn!(%error, "listener error");
             }
-            SwarmEvent::IncomingConnectionError { error, .. } => {
+            SwarmEvent::IncomingConnectionError {
+                error,
+                send_back_addr,
+                ..
+            } => {
                 log::debug!(%error, "inbound connection failed");
-                self.connections.explain_failed_handshake(ctx, &error);
+                self.connections
+                    .explain_failed_handshake(ctx, &send_back_addr, &error);
             }
             // The remaining events are intermediate steps whose outcomes are handled above.
             _ => {}
@@ -404,6 +409,11 @@ impl Service {
             return;
         };
         peer.received += 1;
+        if peer.lacks_slot && protocol == Protocol::Status {
+            let response = Reply::Extended(Response::RateLimited, Extension::Full);
+            ctx.send_response(id, protocol, channel, response);
+            return;
+        }
         peer.exchanges_addresses |= protocol == Protocol::Addresses;
         if !check_limits(ctx, id, &envelope) {
             ctx.send_response(id, protocol, channel, Response::RateLimited);
@@ -457,6 +467,9 @@ impl Service {
             (Outgoing::Status, Reply::Extended(Response::Status(status), extension)) => {
                 self.mempool_sync.on_status(ctx, &peer, &extension);
                 status_exchange::on_response(ctx, &self.sync, &self.blocks, peer, status)
+            }
+            (Outgoing::Status, Reply::Extended(_, Extension::Full)) => {
+                status_exchange::on_full(ctx, peer)
             }
             (Outgoing::Status, _) => status_exchange::on_failed(ctx, &peer),
             (Outgoing::Sync(request), reply) => self.sync.on_response(ctx, peer, request, reply),

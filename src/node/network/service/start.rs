@@ -80,6 +80,7 @@ pub(crate) fn start(
     )?;
     let (gate, clock) = (&mut swarm.behaviour_mut().gate, chain.clone());
     gate.set_clock(Arc::new(move || clock.now()));
+    gate.set_inbound_slots(config.inbound_slots);
     for ban in book.bans(chain.now()) {
         let left = ban.1.until.saturating_sub(chain.now());
         gate.block(ban.0, Duration::from_secs(left));

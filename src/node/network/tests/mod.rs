@@ -2,6 +2,7 @@
 
 mod controls;
 mod public_port;
+mod slots;
 mod stalls;
 mod tip_reports;
 

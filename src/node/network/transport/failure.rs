@@ -58,6 +58,14 @@ fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static)
     chain.last().unwrap_or(error)
 }
 
+/// Whether the peer has ended the transport handshake, as it does if too many are in progress.
+pub(crate) fn is_handshake_cut(error: &DialError) -> bool {
+    let is_cut = |(_, error): &(_, TransportError<_>)| {
+        matches!(TcpFailure::behind(error), Some(TcpFailure::Handshake(_)))
+    };
+    matches!(error, DialError::Transport(ways) if ways.iter().any(is_cut))
+}
+
 /// A short reason for a dial error that suggests a wrong address or network key, if it is one.
 pub(crate) fn why_unreachable(error: &DialError) -> Option<String> {
     let in_handshake = |reason: &str| {

@@ -4,10 +4,13 @@
 mod bandwidth;
 mod close_timeout;
 mod failure;
+mod frames;
 mod go_away;
 mod handshakes;
+mod muxer;
 mod psk;
 mod shaping;
+mod unread;
 
 use std::io;
 
@@ -18,7 +21,7 @@ use libp2p::core::transport::timeout::{TransportTimeout, TransportTimeoutError};
 use libp2p::core::upgrade;
 use libp2p::identity::Keypair;
 use libp2p::pnet::PnetError;
-use libp2p::{PeerId, Transport as _, noise, quic, tcp, yamux};
+use libp2p::{PeerId, Transport as _, noise, quic, tcp};
 
 use super::NetworkError;
 use super::limits::{
@@ -27,11 +30,11 @@ use super::limits::{
 };
 use close_timeout::CloseTimeout;
 use failure::TcpError;
-use go_away::Yamux;
+use muxer::Yamux;
 
 pub(super) use bandwidth::Bandwidth;
 pub use bandwidth::ByteCounts;
-pub(super) use failure::{short_reason, why_unreachable};
+pub(super) use failure::{is_handshake_cut, short_reason, why_unreachable};
 pub(super) use handshakes::Handshakes;
 pub(super) use psk::NetworkKey;
 pub use psk::{NetworkKeyError, check_network_key, create_network_key};

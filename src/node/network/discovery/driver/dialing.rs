@@ -23,9 +23,9 @@ use crate::network::discovery::{
 };
 use crate::network::handle::RemoveTarget;
 use crate::network::limits::MAX_MDNS_PEERS;
-use crate::network::peers::{Dialer, Peer, Slots, Source, TargetId, select_surplus};
+use crate::network::peers::{Dialer, Peer, Source, TargetId, select_surplus};
 use crate::network::task_result::TaskResult;
-use crate::network::transport::why_unreachable;
+use crate::network::transport::{is_handshake_cut, why_unreachable};
 
 /// Minimum age of a surplus outbound connection before it is closed, so that a peer from across a
 /// partition has time to share its chain.
@@ -67,9 +67,7 @@ impl DialManager {
         }
         let now = ctx.now();
         if !ctx.is_restricted() {
-            let slots = Slots::new(ctx.peers.inbound(), ctx.peers.outbound());
-            ctx.swarm.behaviour_mut().gate.set_slots(slots);
-            discovery.find_candidates(ctx, &mut self.dialer, now, slots);
+            discovery.find_candidates(ctx, &mut self.dialer, now);
             self.evict_surplus(ctx, now);
         }
         let outbound = ctx.peers.outbound();
@@ -339,7 +337,8 @@ impl DialManager {
         if let Some(target) = target {
             let blamed = peer.filter(|_| is_remote_failure(&error));
             self.dial_failed(ctx, discovery, target, blamed);
-            if let Some(reason) = why_unreachable(&error) {
+            let may_be_busy = is_handshake_cut(&error) && !self.dialer.keeps_failing(target);
+            if let Some(reason) = why_unreachable(&error).filter(|_| !may_be_busy) {
                 self.log_failure(ctx, target, &reason);
                 if let (Some(peer), DialError::Transport(ways)) = (peer, &error)
                     && let Some(at) = ways.first().and_then(|way| socket_text(&way.0))

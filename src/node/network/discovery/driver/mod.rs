@@ -23,7 +23,7 @@ use crate::network::discovery::{
     reachable, strip_peer_id, with_listen_port,
 };
 use crate::network::limits::OUTBOUND_TARGET;
-use crate::network::peers::{Dialer, Peer, PeerFinder, Slots, wants_addresses};
+use crate::network::peers::{Dialer, Peer, PeerFinder, wants_addresses};
 use crate::network::task_result::TaskResult;
 use crate::wire::limits::MAX_ADDRESSES;
 use crate::wire::{PeerAddress, Request};
@@ -131,16 +131,10 @@ impl Discovery {
     }
 
     /// Tops up the dialer with new addresses from the address book.
-    pub(crate) fn find_candidates(
-        &mut self,
-        ctx: &Context,
-        dialer: &mut Dialer,
-        now: Duration,
-        slots: Slots,
-    ) {
+    pub(crate) fn find_candidates(&mut self, ctx: &Context, dialer: &mut Dialer, now: Duration) {
         let tip = ctx.chain.reader().tip().hash;
         let spacing = ctx.chain.reader().spec().target_spacing;
-        dialer.update_extra_outbound(now, tip, spacing, slots);
+        dialer.update_extra_outbound(now, tip, spacing);
         let skip = |peer: &PeerId| ctx.peers.contains(peer) || !may_dial(ctx, peer);
         // Vary the sample over time, so that rejected candidates do not keep recurring.
         let salt = self.salt.wrapping_add(millis(now));

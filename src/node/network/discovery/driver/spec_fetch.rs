@@ -21,7 +21,9 @@ use crate::network::discovery::{
 };
 use crate::network::limits::DIAL_TIMEOUT;
 use crate::network::req_resp::{Codec, info};
-use crate::network::transport::{self, Bandwidth, NetworkKey, Shaper, why_unreachable};
+use crate::network::transport::{
+    self, Bandwidth, NetworkKey, Shaper, is_handshake_cut, why_unreachable,
+};
 use crate::network::{Invitation, NetworkError, behaviour};
 use crate::wire::Protocol;
 
@@ -30,6 +32,10 @@ const MAX_ADDRESSES: usize = 4;
 /// Time for the nodes of the LAN to respond to mDNS, and the number of them that are tried.
 const LAN_TIME: Duration = Duration::from_secs(2);
 const MAX_LAN_NODES: usize = 64;
+/// Redials of a node that ends the handshake, and the longest random pause before each. A class
+/// joins at one moment, and a node runs only a few handshakes with one address at a time.
+const REDIALS: usize = 8;
+const MAX_PAUSE_MS: u32 = 1_000;
 
 /// Why the node of an invitation has not supplied the chain spec.
 #[derive(Debug, thiserror::Error)]
@@ -166,9 +172,17 @@ async fn request(
     let unreachable = |error| {
         FetchError::Unreachable(why_unreachable(&error).unwrap_or_else(|| error.to_string()))
     };
-    swarm.dial(address).map_err(unreachable)?;
+    swarm.dial(address.clone()).map_err(unreachable)?;
+    let mut redials = 0..REDIALS;
     loop {
         match swarm.select_next_some().await {
+            SwarmEvent::OutgoingConnectionError { error, .. }
+                if is_handshake_cut(&error) && redials.next().is_some() =>
+            {
+                let pause = getrandom::u32().map_or(MAX_PAUSE_MS, |it| it % MAX_PAUSE_MS);
+                sleep(Duration::from_millis(pause.into())).await;
+                swarm.dial(address.clone()).map_err(unreachable)?;
+            }
             SwarmEvent::OutgoingConnectionError { error, .. } => return Err(unreachable(error)),
             SwarmEvent::ConnectionEstablished { peer_id, .. } => {
                 swarm.behaviour_mut().info.send_request(&peer_id, ());

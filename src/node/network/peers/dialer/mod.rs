@@ -19,9 +19,8 @@ use libp2p::{Multiaddr, PeerId};
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::millis;
 use target::{ALLOWED_QUICK_RETRIES, FAST, LOST_URGENCY, Target};
-pub(crate) use target::{DisconnectReason, Source};
+pub(crate) use target::{DisconnectReason, Rejection, Source};
 
-use super::slots::Slots;
 use super::stale_tip::StaleTip;
 use crate::network::discovery::{NetGroup, Route};
 use crate::network::limits::{CONNECT_TO_ALL, OUTBOUND_TARGET};
@@ -173,16 +172,9 @@ impl Dialer {
         worst.is_some_and(|id| self.targets.remove(&id).is_some())
     }
 
-    /// Recomputes the extra outbound connections wanted for `slots` and for a stale tip.
-    pub(crate) fn update_extra_outbound(
-        &mut self,
-        now: Duration,
-        tip: BlockHash,
-        spacing: u32,
-        slots: Slots,
-    ) {
-        let stale = self.stale.extra(now, tip, spacing);
-        self.extra = slots.extra_with(stale);
+    /// Recomputes the extra outbound connections wanted for a stale tip.
+    pub(crate) fn update_extra_outbound(&mut self, now: Duration, tip: BlockHash, spacing: u32) {
+        self.extra = self.stale.extra(now, tip, spacing);
     }
 
     /// The route of a target, unless the target was removed.
@@ -428,7 +420,7 @@ impl Dialer {
         if target.in_flight == 0 && matches!(target.source, Source::OneShot | Source::Advertised) {
             self.targets.remove(&id);
         } else if target.in_flight == 0 {
-            target.is_rejecting = false;
+            (target.is_rejecting, target.rejection) = (false, None);
             // Up to 25% jitter, different for each node, so that nodes do not dial in lockstep.
             let delay = target.delay(now);
             let jitter = self.salt.hash_one((id, target.failures)) % (millis(delay) / 4 + 1);
@@ -574,6 +566,27 @@ impl Dialer {
         for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
             target.ended(now, reason);
         }
+    }
+
+    /// Records whether the last connection to `peer` has ended in a rejection.
+    pub(crate) fn set_rejection(&mut self, peer: &PeerId, rejection: Option<&Rejection>) {
+        for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
+            target.rejection = rejection.cloned();
+        }
+    }
+
+    /// The latest rejection by a manual peer or bootnode that has not `accepted` us since.
+    pub(crate) fn rejection(&self, accepted: impl Fn(&PeerId) -> bool) -> Option<&Rejection> {
+        self.targets
+            .values()
+            .filter(|target| matches!(target.source, Source::Manual | Source::Bootnode))
+            .filter(|target| !target.peers.iter().any(&accepted))
+            .find_map(|target| target.rejection.as_ref())
+    }
+
+    /// Whether the target has failed too often in a row for the cause to be a busy peer.
+    pub(crate) fn keeps_failing(&self, id: TargetId) -> bool {
+        self.targets.get(&id).is_some_and(|it| it.failures > 2)
     }
 
     /// Suspends dialing `peer` for `time`. Manual targets are only delayed. Targets without a peer

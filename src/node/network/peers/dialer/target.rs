@@ -57,6 +57,25 @@ pub(crate) enum DisconnectReason {
     Evicted,
 }
 
+/// A peer's close of our connection before the status handshake.
+#[derive(Debug, Clone)]
+pub(crate) struct Rejection {
+    /// The peer's `IP:port`.
+    pub(crate) at: String,
+    /// Whether the peer has reported that it has no free slot.
+    pub(crate) is_full: bool,
+}
+
+impl Rejection {
+    pub(crate) const fn reason(&self) -> &'static str {
+        if self.is_full {
+            "it is full"
+        } else {
+            "it closes the connection without giving a reason"
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Target {
     pub(super) source: Source,
@@ -75,6 +94,8 @@ pub(super) struct Target {
     pub(super) is_tried: bool,
     /// Whether `failures` counts rejections, rather than dials that did not connect.
     pub(super) is_rejecting: bool,
+    /// How the last attempt ended, if it was rejected.
+    pub(super) rejection: Option<Rejection>,
     pub(super) failures: u32,
     pub(super) next: Duration,
     /// Attempts in flight.
@@ -100,6 +121,7 @@ impl Target {
             is_unresolved: false,
             is_tried: false,
             is_rejecting: false,
+            rejection: None,
             failures: 0,
             next: when,
             in_flight: 0,

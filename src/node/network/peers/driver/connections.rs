@@ -1,7 +1,6 @@
 //! Established connections: registration, inbound eviction, duplicates and dead links.
 
 use std::collections::HashMap;
-use std::hash::RandomState;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -17,7 +16,8 @@ use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::context::Context;
 use crate::network::discovery::{ip_of, socket_text, strip_peer_id};
 use crate::network::handle::PeerChoice;
-use crate::network::peers::{Connection, Dialer, DisconnectReason, Peer, Slots, Source, evict};
+use crate::network::limits::{MAX_REJECTED, REJECTION_TIME};
+use crate::network::peers::{Connection, Dialer, DisconnectReason, Peer, Rejection, Source, evict};
 use crate::network::timer::Timer;
 use crate::network::transport::short_reason;
 
@@ -31,14 +31,13 @@ const CROSSING_TIME: Duration = Duration::from_secs(1);
 /// Time after which a new connection has carried its initial subscriptions and status messages.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
 
-/// Minimum interval between hints about the network key, which any remote host can trigger.
-const KEY_HINT_INTERVAL: Duration = Duration::from_secs(600);
+/// Minimum interval between log lines about failed inbound connections, which anyone can cause.
+const HINT_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Admits new connections to the peer table, and evicts inbound peers when the slots are full.
 pub(crate) struct ConnectionManager {
-    /// Random per process, so that an attacker cannot predict which netgroups are protected.
-    salt: RandomState,
     key_hint: Timer,
+    denial_log: Timer,
     /// The peer and our own IP address of each connection.
     own_ips: HashMap<ConnectionId, (PeerId, IpAddr)>,
 }
@@ -46,14 +45,26 @@ pub(crate) struct ConnectionManager {
 impl ConnectionManager {
     pub(crate) fn new() -> Self {
         Self {
-            salt: RandomState::new(),
-            key_hint: Timer::new(KEY_HINT_INTERVAL),
+            key_hint: Timer::new(HINT_INTERVAL),
+            denial_log: Timer::new(HINT_INTERVAL),
             own_ips: HashMap::new(),
         }
     }
 
     /// Logs the likely cause of a failed inbound handshake, which the remote node does not learn.
-    pub(crate) fn explain_failed_handshake(&mut self, ctx: &Context, error: &ListenError) {
+    pub(crate) fn explain_failed_handshake(
+        &mut self,
+        ctx: &Context,
+        address: &Multiaddr,
+        error: &ListenError,
+    ) {
+        if matches!(error, ListenError::Denied { .. })
+            && !ctx.is_restricted()
+            && self.denial_log.fire(ctx.now())
+        {
+            let reason = short_reason(error);
+            log::info!(%address, reason, "rejected an inbound connection (logged at most every 10 min)");
+        }
         if !matches!(error, ListenError::Transport(_)) || !self.key_hint.fire(ctx.now()) {
             return;
         }
@@ -115,18 +126,21 @@ impl ConnectionManager {
             manual,
         );
         log::debug!(peer = %id, %address, inbound, first, "connected");
-        if first
-            && inbound
-            && !manual
-            && !ctx.is_allowed(&id)
-            && let Some(gone) = self.select_eviction(ctx, id)
-        {
-            ctx.evict(gone);
+        if ctx.is_trusted(&id) {
+            ctx.swarm.behaviour_mut().gossip.lift_quota(connection);
         }
-        if first {
+        let needs_slot = inbound
+            && !(manual || ctx.is_restricted())
+            && ctx.peers.used_inbound_slots() > ctx.config.inbound_slots;
+        if first && needs_slot && !evict_for(ctx, id, &address) {
+            reject(ctx, id);
+        } else if first {
             status_exchange::start_handshake(ctx, id);
-        } else if is_old && !inbound {
-            // We dialed an address without knowing that it belongs to a connected peer.
+        } else if is_old && needs_slot {
+            // The peer has restarted, and will find its slot free.
+            ctx.disconnect(id);
+        } else if needs_slot || is_old && !inbound {
+            // One side has dialed an address without knowing that it belongs to a connected peer.
             ctx.swarm.close_connection(connection);
         }
     }
@@ -145,44 +159,68 @@ impl ConnectionManager {
             }
         }
     }
+}
 
-    /// Selects the peer to evict if `new_peer` exceeds the inbound limit. This is `new_peer` itself
-    /// if all others are protected.
-    fn select_eviction(&self, ctx: &Context, new_peer: PeerId) -> Option<PeerId> {
-        let slots = Slots::new(0, ctx.peers.outbound()).inbound;
-        if ctx.peers.inbound() <= usize::try_from(slots).unwrap_or(usize::MAX) {
-            return None;
-        }
-        let mut candidates = ctx.peers.eviction_candidates();
-        candidates.retain(|candidate| candidate.peer != new_peer);
-        Some(evict(&self.salt, candidates).unwrap_or(new_peer))
+/// Frees a slot for the new peer `id` at `address`. Returns whether it is owed one.
+fn evict_for(ctx: &mut Context, id: PeerId, address: &Multiaddr) -> bool {
+    let mut candidates = ctx.peers.eviction_candidates();
+    candidates.retain(|candidate| candidate.peer != id);
+    let gone = ip_of(address).and_then(|ip| evict(ip, candidates));
+    gone.map(|gone| ctx.evict(gone)).is_some()
+}
+
+/// Keeps a peer without a slot for just long enough to request our status, and so learn why.
+fn reject(ctx: &mut Context, id: PeerId) {
+    log::debug!(peer = %id, "no free slot");
+    let until = ctx.now() + REJECTION_TIME;
+    if let Some(peer) = ctx.peers.get_mut(&id) {
+        (peer.lacks_slot, peer.handshake_until) = (true, until);
+    }
+    let rejected = ctx
+        .peers
+        .iter()
+        .filter(|it| it.1.lacks_slot && !it.1.evicted);
+    let rejected: Vec<_> = rejected.map(|(id, peer)| (peer.key, *id)).collect();
+    if let Some((_, oldest)) = rejected
+        .iter()
+        .min()
+        .filter(|_| rejected.len() > MAX_REJECTED)
+    {
+        ctx.evict(*oldest);
     }
 }
 
 /// Removes a closed connection from the peer table. Returns the peer if it was its last.
 pub(crate) fn on_disconnected(
     ctx: &mut Context,
-    dialer: &Dialer,
+    dialer: &mut Dialer,
     id: PeerId,
     connection: ConnectionId,
     cause: Option<ConnectionError>,
 ) -> Option<Peer> {
     let peer = ctx.peers.disconnect(&id, connection)?;
     log::debug!(peer = %id, ?cause, "disconnected");
-    let is_rejected =
-        peer.status.is_none() && !peer.is_on_other_network && !peer.inbound() && cause.is_some();
-    if is_rejected {
-        let (now, at) = (ctx.now(), peer.location());
-        let why = "closes the connection; it may have no free slot, may not allow this node, or may be connected to another node with the same node.key";
-        if peer.manual || ctx.is_allowed(&id) {
-            ctx.last_failure = Some(format!("peer {id} {why}"));
+    let is_rejected = peer.status.is_none()
+        && !peer.is_on_other_network
+        && !peer.inbound()
+        && (cause.is_some() || peer.is_full);
+    let rejection = is_rejected.then(|| Rejection {
+        at: peer.location(),
+        is_full: peer.is_full,
+    });
+    dialer.set_rejection(&id, rejection.as_ref());
+    if let Some(rejection) = rejection {
+        let (now, at) = (ctx.now(), &rejection.at);
+        let why = format!("rejects this node ({})", rejection.reason());
+        let is_bootnode = dialer.leads_to(Source::Bootnode, &id);
+        if peer.manual || is_bootnode || ctx.is_allowed(&id) {
+            ctx.last_failure = Some(format!("the peer at {at} {why}"));
         } else if peer.local {
             ctx.lan_failure = Some((id, format!("{at}, but it {why}")));
         }
-        let is_member =
-            peer.manual || peer.local && (is_replica() || dialer.leads_to(Source::Bootnode, &id));
+        let is_member = peer.manual || peer.local && (is_replica() || is_bootnode);
         if let Some(startup) = ctx.startup.as_mut().filter(|_| is_member) {
-            startup.rejection = Some((now, at));
+            startup.rejection = Some((now, rejection));
         }
     }
     if peer.status.is_some() {

@@ -182,6 +182,14 @@ pub(crate) fn on_failed(ctx: &mut Context, id: &PeerId) {
     }
 }
 
+/// Handles the response of a peer that has no slot for us.
+pub(crate) fn on_full(ctx: &mut Context, id: PeerId) {
+    if let Some(peer) = ctx.peers.get_mut(&id) {
+        peer.is_full = true;
+    }
+    ctx.disconnect(id);
+}
+
 /// Counts the better tips that a poll has revealed and that no announcement has followed.
 pub(crate) fn count_poll_discoveries(ctx: &mut Context, relay: &BlockRelay, now: Duration) {
     for (id, peer) in ctx.peers.iter_mut() {

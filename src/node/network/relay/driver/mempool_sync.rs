@@ -208,7 +208,7 @@ impl MempoolSyncDriver {
             self.rejected.insert(rejection, tip, in_mempool);
         }
         for transaction in new.into_iter().take(MAX_ANNOUNCED_PER_PAGE) {
-            relay.announce(transaction);
+            relay.relay(ctx, transaction);
         }
         if let Some(peer) = ctx.peers.get(&id) {
             self.schedule.on_page(ctx.now(), peer.key, next);

@@ -100,7 +100,12 @@ impl TransactionRelay {
             count_ignored(ctx, source);
         }
         let now = ctx.now();
-        let relay = self.within_quota(now, result.relay);
+        let relay = match result.relay {
+            Relay::Accept if bytes > ctx.swarm.behaviour().gossip.max_relayed_bytes() => {
+                Relay::Ignore
+            }
+            relay => self.within_quota(now, relay),
+        };
         let is_relayed = report(ctx, id, source, relay);
         if let Some(misbehavior) = result.misbehavior {
             ctx.penalize(source, misbehavior);
@@ -114,7 +119,7 @@ impl TransactionRelay {
             peer.transactions_at = Some(now);
         }
         for transaction in result.left_to_announce(is_relayed) {
-            self.outbox.add(transaction);
+            self.relay(ctx, transaction);
         }
     }
 
@@ -130,6 +135,12 @@ impl TransactionRelay {
     /// Adds a transaction to the next outgoing batch.
     pub(crate) fn announce(&mut self, transaction: Arc<Transaction>) {
         self.outbox.add(transaction);
+    }
+
+    /// Like [`Self::announce`], for a transaction from a peer.
+    pub(super) fn relay(&mut self, ctx: &Context, transaction: Arc<Transaction>) {
+        let max_bytes = ctx.swarm.behaviour().gossip.max_relayed_bytes();
+        self.outbox.add_within(transaction, max_bytes);
     }
 
     /// Whether peers may still have gossip queued for us.

@@ -6,9 +6,11 @@
 //! - `recent`: recently gossiped blocks.
 //! - `validation_quota`: per-peer shares of validation capacity.
 //! - `deliveries`: which peers deliver messages, for the liveness check.
+//! - `inbound_quota`: bounds the memory that untrusted peers occupy in gossipsub.
 //! - `no_ip_tracking`: hides peer IPs from gossipsub.
 
 mod deliveries;
+mod inbound_quota;
 mod no_ip_tracking;
 mod orphans;
 mod outbox;
@@ -19,6 +21,7 @@ mod tests;
 mod validation_quota;
 
 pub(crate) use deliveries::{Delivery, drain_deliveries};
+pub(crate) use inbound_quota::InboundQuota;
 pub(crate) use no_ip_tracking::NoIpTracking;
 pub(crate) use orphans::{Orphan, Orphans};
 pub(crate) use outbox::{Batch, Outbox};

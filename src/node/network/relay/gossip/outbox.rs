@@ -41,6 +41,8 @@ impl Batch {
 pub(crate) struct Outbox {
     batch: Vec<Arc<Transaction>>,
     batch_bytes: usize,
+    /// The size at which a batch is full.
+    target_bytes: usize,
     quota: TokenBucket,
     ready: VecDeque<Batch>,
     round: u32,
@@ -52,6 +54,7 @@ impl Default for Outbox {
         Self {
             batch: Vec::new(),
             batch_bytes: 0,
+            target_bytes: BATCH_TARGET_BYTES,
             quota: TokenBucket::new(BATCHES_PER_PERIOD, PERIOD),
             ready: VecDeque::new(),
             round: 0,
@@ -61,6 +64,14 @@ impl Default for Outbox {
 }
 
 impl Outbox {
+    /// Adds a peer's transaction to a batch of at most `max_bytes`. Mempool sync relays a larger one.
+    pub(crate) fn add_within(&mut self, transaction: Arc<Transaction>, max_bytes: usize) {
+        self.target_bytes = max_bytes.min(BATCH_TARGET_BYTES);
+        if transaction.encoded_len() <= max_bytes {
+            self.add(transaction);
+        }
+    }
+
     /// Adds a transaction to the current batch. A transaction too large for any message is skipped
     /// and propagates only in blocks.
     pub(crate) fn add(&mut self, transaction: Arc<Transaction>) {
@@ -69,12 +80,12 @@ impl Outbox {
             log::warn!(bytes, "transaction is too large to gossip");
             return;
         }
-        if self.batch_bytes + bytes > BATCH_TARGET_BYTES {
+        if self.batch_bytes + bytes > self.target_bytes {
             self.close_batch();
         }
         self.batch.push(transaction);
         self.batch_bytes += bytes;
-        if self.batch.len() >= MAX_BATCH_TRANSACTIONS || self.batch_bytes >= BATCH_TARGET_BYTES {
+        if self.batch.len() >= MAX_BATCH_TRANSACTIONS || self.batch_bytes >= self.target_bytes {
             self.close_batch();
         }
     }

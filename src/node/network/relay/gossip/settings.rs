@@ -196,7 +196,7 @@ fn score_params(topics: &Topics) -> PeerScoreParams {
         .into(),
         topic_score_cap: 0.0,
         // The IP colocation penalty (P6) is disabled. Its whitelist cannot express private ranges,
-        // and the connection gate already limits public IPs more strictly.
+        // and a class behind one router shares a public IP.
         ip_colocation_factor_weight: 0.0,
         behaviour_penalty_weight: -10.0,
         behaviour_penalty_threshold: 6.0,

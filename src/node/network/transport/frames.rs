@@ -1,0 +1,89 @@
+//! Finds the Yamux frame headers in the bytes of one direction of a connection.
+
+/// Size of a frame header: version, type, flags (2), stream ID (4), length or error code (4).
+const HEADER_LEN: usize = 12;
+/// Type of a data frame, whose length field is the size of its body.
+pub(super) const DATA: u8 = 0;
+const WINDOW_UPDATE: u8 = 1;
+/// Type of a GoAway frame, whose length field is an error code; 0 means normal termination.
+pub(super) const GO_AWAY: u8 = 3;
+/// The flags that open and reset a stream.
+pub(super) const SYN: u8 = 1;
+const RST: u8 = 8;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Header {
+    kind: u8,
+    flags: u8,
+    pub(super) stream: u32,
+    length: u32,
+}
+
+impl Header {
+    const fn parse(bytes: [u8; HEADER_LEN]) -> Self {
+        let [_, kind, _, flags, a, b, c, d, length @ ..] = bytes;
+        Self {
+            kind,
+            flags,
+            stream: u32::from_be_bytes([a, b, c, d]),
+            length: u32::from_be_bytes(length),
+        }
+    }
+
+    pub(super) const fn body(self) -> usize {
+        if self.kind == DATA {
+            self.length as usize
+        } else {
+            0
+        }
+    }
+
+    /// Whether Yamux resets the stream, and ignores the rest of this frame.
+    pub(super) const fn is_reset(self) -> bool {
+        self.flags & RST != 0
+    }
+
+    pub(super) const fn is_syn(self) -> bool {
+        matches!(self.kind, DATA | WINDOW_UPDATE) && self.flags & SYN != 0
+    }
+
+    pub(super) const fn is_error(self) -> bool {
+        self.kind == GO_AWAY && self.length != 0
+    }
+}
+
+/// Incremental parser of Yamux frame boundaries.
+#[derive(Debug, Default)]
+pub(super) struct FrameParser {
+    header: [u8; HEADER_LEN],
+    /// Header bytes parsed so far.
+    seen: usize,
+    /// Body bytes remaining in the current frame.
+    body: usize,
+}
+
+impl FrameParser {
+    pub(super) const fn is_between_frames(&self) -> bool {
+        self.seen == 0 && self.body == 0
+    }
+
+    pub(super) fn feed(&mut self, mut bytes: &[u8], mut on_header: impl FnMut(Header)) {
+        while let Some((first, rest)) = bytes.split_first() {
+            if self.body > 0 {
+                let skipped = self.body.min(bytes.len());
+                self.body -= skipped;
+                bytes = &bytes[skipped..];
+                continue;
+            }
+            self.header[self.seen] = *first;
+            self.seen += 1;
+            bytes = rest;
+            if self.seen == HEADER_LEN {
+                self.seen = 0;
+                let header = Header::parse(self.header);
+                self.body = header.body();
+                on_header(header);
+            }
+        }
+    }
+}

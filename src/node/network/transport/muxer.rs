@@ -1,0 +1,171 @@
+//! Yamux as a libp2p stream muxer, whose streams report what they read to [`Unread`].
+
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::{io, iter};
+
+use futures::future::{self, Ready};
+use futures::{AsyncRead, AsyncWrite};
+use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
+use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
+use yamux::{Config, Connection, ConnectionError, Mode};
+
+use super::go_away::CloseOnGoAway;
+use super::shaping::{Link, Shaped};
+use super::unread::{Backpressure, Unread};
+
+/// The upgrade of a connection to a [`Muxer`].
+#[derive(Clone)]
+pub(crate) struct Yamux {
+    config: Config,
+    link: Link,
+}
+
+impl Yamux {
+    pub(super) const fn new(config: Config, link: Link) -> Self {
+        Self { config, link }
+    }
+
+    fn start<C: AsyncRead + AsyncWrite + Unpin>(self, io: C, mode: Mode) -> Muxer<C> {
+        let unread = Unread::default();
+        let io = Backpressure::new(Shaped::new(io, self.link), unread.clone());
+        Muxer {
+            connection: Connection::new(CloseOnGoAway::new(io), self.config, mode),
+            inbound: VecDeque::new(),
+            unread,
+        }
+    }
+}
+
+impl UpgradeInfo for Yamux {
+    type Info = &'static str;
+    type InfoIter = iter::Once<&'static str>;
+
+    fn protocol_info(&self) -> Self::InfoIter {
+        iter::once("/yamux/1.0.0")
+    }
+}
+
+impl<C: AsyncRead + AsyncWrite + Unpin> InboundConnectionUpgrade<C> for Yamux {
+    type Output = Muxer<C>;
+    type Error = io::Error;
+    type Future = Ready<io::Result<Muxer<C>>>;
+
+    fn upgrade_inbound(self, io: C, _: Self::Info) -> Self::Future {
+        future::ok(self.start(io, Mode::Server))
+    }
+}
+
+impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for Yamux {
+    type Output = Muxer<C>;
+    type Error = io::Error;
+    type Future = Ready<io::Result<Muxer<C>>>;
+
+    fn upgrade_outbound(self, io: C, _: Self::Info) -> Self::Future {
+        future::ok(self.start(io, Mode::Client))
+    }
+}
+
+pub(crate) struct Muxer<C> {
+    connection: Connection<CloseOnGoAway<Backpressure<Shaped<C>>>>,
+    /// The peer's streams that the swarm has not taken yet. Yamux limits their number.
+    inbound: VecDeque<Stream>,
+    unread: Unread,
+}
+
+impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
+    fn wrap(&self, inner: yamux::Stream) -> Stream {
+        let unread = self.unread.clone();
+        unread.on_opened(inner.id().val());
+        Stream { inner, unread }
+    }
+
+    /// Does all I/O of the connection, until the peer opens a stream.
+    fn poll_io(&mut self, context: &mut Context<'_>) -> Poll<Result<Stream, ConnectionError>> {
+        let opened = ready!(self.connection.poll_next_inbound(context));
+        Poll::Ready(Ok(self.wrap(opened.ok_or(ConnectionError::Closed)??)))
+    }
+}
+
+impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
+    type Substream = Stream;
+    type Error = ConnectionError;
+
+    fn poll_inbound(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<Stream, ConnectionError>> {
+        match self.inbound.pop_front() {
+            Some(stream) => Poll::Ready(Ok(stream)),
+            None => self.poll_io(context),
+        }
+    }
+
+    fn poll_outbound(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<Stream, ConnectionError>> {
+        let opened = self.connection.poll_new_outbound(context);
+        opened.map_ok(|stream| self.wrap(stream))
+    }
+
+    fn poll_close(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<(), ConnectionError>> {
+        self.connection.poll_close(context)
+    }
+
+    fn poll(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<StreamMuxerEvent, ConnectionError>> {
+        let stream = ready!(self.poll_io(context))?;
+        self.inbound.push_back(stream);
+        // The same task calls `poll_inbound`, and the I/O has not reached its end.
+        context.waker().wake_by_ref();
+        Poll::Pending
+    }
+}
+
+pub(crate) struct Stream {
+    inner: yamux::Stream,
+    unread: Unread,
+}
+
+impl Drop for Stream {
+    fn drop(&mut self) {
+        self.unread.on_dropped(self.inner.id().val());
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        let count = ready!(Pin::new(&mut self.inner).poll_read(context, buffer))?;
+        self.unread.on_read(self.inner.id().val(), count);
+        Poll::Ready(Ok(count))
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.inner).poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_flush(context)
+    }
+
+    fn poll_close(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_close(context)
+    }
+}

@@ -1,0 +1,212 @@
+//! Bounds the received data that a Yamux connection buffers, by not reading its socket.
+//!
+//! Yamux reads whatever arrives, up to the window of each stream. Those windows start at 16 MiB in
+//! total, can grow to 1 GiB, and do not count the allocation of each frame. An honest peer sends
+//! only what a stream is about to read, so the pause is short. Ping closes other connections.
+
+use std::collections::HashMap;
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker, ready};
+
+use futures::{AsyncRead, AsyncWrite};
+use quarry_core::util::sync::lock;
+
+use super::frames::{FrameParser, Header};
+use crate::network::limits::MAX_UNREAD_BYTES;
+
+/// Bytes charged per buffered frame. This also keeps the frame queues short, which never shrink.
+const FRAME_COST: usize = 4 << 10;
+
+#[derive(Debug, Default, Clone, Copy)]
+struct Buffered {
+    bytes: usize,
+    /// An upper bound, because a read does not show where frames end.
+    frames: usize,
+}
+
+impl Buffered {
+    const fn cost(self) -> usize {
+        self.bytes + self.frames * FRAME_COST
+    }
+}
+
+#[derive(Debug, Default)]
+struct State {
+    streams: HashMap<u32, Buffered>,
+    /// The cost of data for dropped streams. Yamux frees them only while it can write.
+    dropped: usize,
+    socket_reader: Option<Waker>,
+}
+
+/// The unread data of one connection, which its socket adds and its streams remove.
+#[derive(Debug, Default, Clone)]
+pub(super) struct Unread(Arc<Mutex<State>>);
+
+impl Unread {
+    pub(super) fn on_opened(&self, stream: u32) {
+        lock(&self.0).streams.entry(stream).or_default();
+    }
+
+    pub(super) fn on_read(&self, stream: u32, bytes: usize) {
+        let mut state = lock(&self.0);
+        if let Some(buffered) = state.streams.get_mut(&stream) {
+            buffered.bytes = buffered.bytes.saturating_sub(bytes);
+            buffered.frames = buffered.frames.min(buffered.bytes);
+        }
+        state.wake();
+    }
+
+    pub(super) fn on_dropped(&self, stream: u32) {
+        let mut state = lock(&self.0);
+        state.dropped += state.streams.remove(&stream).map_or(0, Buffered::cost);
+        state.wake();
+    }
+}
+
+impl State {
+    fn wake(&mut self) {
+        if let Some(waker) = self.socket_reader.take() {
+            waker.wake();
+        }
+    }
+
+    fn on_header(&mut self, header: Header) {
+        if header.is_reset() {
+            return;
+        }
+        if header.is_syn() {
+            self.streams.entry(header.stream).or_default();
+        }
+        match (header.body(), self.streams.get_mut(&header.stream)) {
+            (0, _) => {}
+            (bytes, Some(buffered)) => {
+                buffered.bytes += bytes;
+                buffered.frames += 1;
+            }
+            (bytes, None) => self.dropped += bytes + FRAME_COST,
+        }
+    }
+
+    fn cost(&self) -> usize {
+        self.dropped + self.streams.values().map(|it| it.cost()).sum::<usize>()
+    }
+}
+
+/// A socket that yields no further frame while too much data is [`Unread`].
+pub(crate) struct Backpressure<C> {
+    inner: C,
+    frames: FrameParser,
+    unread: Unread,
+    is_write_blocked: bool,
+}
+
+impl<C> Backpressure<C> {
+    pub(super) fn new(inner: C, unread: Unread) -> Self {
+        Self {
+            inner,
+            frames: FrameParser::default(),
+            unread,
+            is_write_blocked: false,
+        }
+    }
+}
+
+impl<C: AsyncRead + Unpin> AsyncRead for Backpressure<C> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        let this = &mut *self;
+        let mut state = lock(&this.unread.0);
+        if !this.is_write_blocked {
+            state.dropped = 0;
+        }
+        if this.frames.is_between_frames() && state.cost() > MAX_UNREAD_BYTES {
+            state.socket_reader = Some(context.waker().clone());
+            return Poll::Pending;
+        }
+        let count = ready!(Pin::new(&mut this.inner).poll_read(context, buffer))?;
+        let received = buffer.get(..count).unwrap_or(buffer);
+        this.frames.feed(received, |header| state.on_header(header));
+        Poll::Ready(Ok(count))
+    }
+}
+
+impl<C: AsyncWrite + Unpin> AsyncWrite for Backpressure<C> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let poll = Pin::new(&mut self.inner).poll_write(context, bytes);
+        self.is_write_blocked = poll.is_pending();
+        poll
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_flush(context)
+    }
+
+    fn poll_close(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_close(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::io::Cursor;
+    use futures::{AsyncReadExt, FutureExt};
+
+    use super::super::frames::{DATA, SYN};
+    use super::*;
+
+    type Socket = Backpressure<Cursor<Vec<u8>>>;
+
+    /// A socket on which stream 1 is opened, and gets 1,000 frames of `size` bytes.
+    fn socket(size: usize) -> Socket {
+        let length = u32::try_from(size).unwrap().to_be_bytes();
+        let frame = [&[0, DATA, 0, 0, 0, 0, 0, 1][..], &length, &vec![7; size]].concat();
+        let open = [0, DATA, 0, SYN, 0, 0, 0, 1, 0, 0, 0, 0];
+        let bytes = [&open[..], &frame.repeat(1_000)].concat();
+        let mut socket = Backpressure::new(Cursor::new(bytes), Unread::default());
+        assert_eq!(frames_read(&mut socket, 0, 1), 1);
+        socket
+    }
+
+    fn frames_read(socket: &mut Socket, size: usize, most: usize) -> usize {
+        let mut read = |bytes| {
+            socket
+                .read_exact(&mut vec![0; bytes])
+                .now_or_never()
+                .is_some()
+        };
+        (0..most).take_while(|_| read(12) && read(size)).count()
+    }
+
+    /// Covers scenario P10.
+    #[test]
+    fn socket_pauses_until_the_stream_is_read_however_small_the_frames() {
+        for (size, frames) in [(1, 80), (16 << 10, 17)] {
+            let mut socket = socket(size);
+            for _ in 0..3 {
+                assert_eq!(frames_read(&mut socket, size, 500), frames);
+                socket.unread.on_read(1, size * frames);
+            }
+        }
+    }
+
+    /// Covers scenario P10.
+    #[test]
+    fn data_of_a_dropped_stream_counts_only_while_writes_are_blocked() {
+        let mut socket = socket(1);
+        socket.unread.on_dropped(1);
+        assert_eq!(frames_read(&mut socket, 1, 300), 300);
+        socket.is_write_blocked = true;
+        assert_eq!(frames_read(&mut socket, 1, 300), 80);
+        socket.is_write_blocked = false;
+        assert_eq!(frames_read(&mut socket, 1, 300), 300);
+    }
+}
