@@ -298,7 +298,7 @@ impl Context {
         }
     }
 
-    pub(crate) fn own_status(&self) -> (Status, Extension) {
+    pub(crate) fn own_status(&self, peer: &PeerId) -> (Status, Extension) {
         let tip = self.chain.reader().tip();
         let status = Status {
             chain_id: self.network.chain_id,
@@ -308,7 +308,11 @@ impl Context {
             total_work: tip.chainwork,
             agent: self.config.agent.clone(),
         };
-        (status, Extension::MempoolDigest(self.mempool.digest()))
+        let extension = Extension::Status {
+            mempool_digest: self.mempool.digest(),
+            is_optional: self.peers.is_optional(peer) && !self.is_allowed(peer),
+        };
+        (status, extension)
     }
 
     /// Closes all connections to a peer. Cleanup happens on the resulting swarm events.

@@ -25,8 +25,11 @@ pub(crate) struct MempoolFilter {
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Extension {
-    /// In a status: the digest of the sender's mempool.
-    MempoolDigest(u64),
+    /// In a status: the digest of the sender's mempool, and whether it can do without the connection.
+    Status {
+        mempool_digest: u64,
+        is_optional: bool,
+    },
     /// In a rate-limited status response: the sender has no slot for the requester.
     Full,
     /// In a blocks request: the first block may be sent as a compact block.
@@ -47,8 +50,12 @@ impl Extension {
     /// Returns the bytes to append to the message.
     pub(crate) fn encode(self) -> Vec<u8> {
         match self {
-            Self::MempoolDigest(digest) => proto::Status {
-                mempool_digest: digest.to_be_bytes().into(),
+            Self::Status {
+                mempool_digest,
+                is_optional,
+            } => proto::Status {
+                mempool_digest: mempool_digest.to_be_bytes().into(),
+                optional_connection: is_optional,
                 ..Default::default()
             }
             .encode_to_vec(),
@@ -160,7 +167,10 @@ fn of_status(bytes: &[u8]) -> Result<Option<Extension>, WireError> {
     }
     let digest = message.mempool_digest;
     let digests = split("mempool_digest", &digest, 1, u64::from_be_bytes)?;
-    Ok(digests.map(|digests| Extension::MempoolDigest(digests[0])))
+    Ok(digests.map(|digests| Extension::Status {
+        mempool_digest: digests[0],
+        is_optional: message.optional_connection,
+    }))
 }
 
 fn txids(bytes: &[u8]) -> Result<Option<Vec<Txid>>, WireError> {
@@ -238,7 +248,10 @@ mod tests {
     #[test]
     fn digest_of_an_empty_mempool_differs_from_no_digest() {
         let decode = |bytes: &[u8]| Extension::of_request(Protocol::Status, bytes).unwrap();
-        let empty = Extension::MempoolDigest(0);
+        let empty = Extension::Status {
+            mempool_digest: 0,
+            is_optional: true,
+        };
         assert_eq!(decode(&empty.clone().encode()), Some(empty));
         assert_eq!(decode(&[]), None);
     }

@@ -309,10 +309,7 @@ fn rejection(ctx: &Context, dialer: &Dialer) -> Option<Condition> {
     let (at, reason) = (&rejection.at, rejection.reason());
     let cause =
         format!("the peer at {at} rejects this node ({reason}), so their chains can differ");
-    let remedy = format!(
-        "the node keeps trying; to use another node of that network, run: quarry{flags} peers add \
-         HOST:PORT"
-    );
+    let remedy = "wait, or replace that peer with another node of its network";
     Some(Condition::new("rejected", cause, remedy))
 }
 
@@ -322,7 +319,7 @@ fn full(ctx: &Context) -> Option<Condition> {
         let mut cause =
             format!("this node is full: all {slots} slots for inbound peers are in use");
         if slots < MAX_INBOUND {
-            cause += &format!(", and `ulimit -Hn 1024` would allow {MAX_INBOUND}");
+            cause += &format!(", and a limit of 1,024 open files would allow {MAX_INBOUND}");
         }
         let remedy = format!(
             "let further nodes join a second reachable node; to connect the two, run: \

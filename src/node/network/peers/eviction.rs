@@ -23,7 +23,7 @@ pub(super) fn prefix(ip: IpAddr, bits: (u8, u8)) -> IpNet {
     IpNet::new_assert(ip, if ip.is_ipv4() { bits.0 } else { bits.1 }).trunc()
 }
 
-/// An inbound connection that may be evicted.
+/// An inbound peer that may be evicted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct EvictionCandidate<P> {
     pub(crate) peer: P,

@@ -107,11 +107,12 @@ pub(crate) struct Peer {
     pub(crate) serves_extensions: bool,
     /// Manual peers are exempt from connection limits and bans.
     pub(crate) manual: bool,
+    pub(crate) is_bootnode: bool,
     /// Whether the peer has a loopback or private address.
     pub(crate) local: bool,
     /// Whether we are disconnecting the peer to free a slot.
     pub(crate) evicted: bool,
-    /// Whether the peer has got no slot, and is connected only to learn that.
+    /// Whether the peer waits for a slot, or to learn that it gets none.
     pub(crate) lacks_slot: bool,
     /// Whether the peer has reported that it has no slot for us.
     pub(crate) is_full: bool,
@@ -197,6 +198,7 @@ impl Peer {
             serves_hints: false,
             serves_extensions: false,
             manual,
+            is_bootnode: false,
             local: ip.is_some_and(is_local),
             evicted: false,
             lacks_slot: false,
@@ -268,7 +270,7 @@ impl Peer {
     pub(crate) fn end(&self, now: Duration) -> DisconnectReason {
         let since = self.connections.first().map_or(now, |first| first.since);
         let is_short = self.status.is_none() || !self.local && now < since + SHORT_CONNECTION;
-        if self.evicted {
+        if self.evicted && !self.lacks_slot || self.is_full && self.status.is_some() {
             DisconnectReason::Evicted
         } else if self.inbound() {
             DisconnectReason::InboundClosed
@@ -367,24 +369,24 @@ impl PeerTable {
         groups.filter(|group| *group != NetGroup::Local).collect()
     }
 
-    /// The connections that occupy an inbound slot.
-    fn slots(&self) -> impl Iterator<Item = (&PeerId, &Peer, &Connection)> {
+    /// The peers that occupy an inbound slot.
+    fn slots(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
+        let is_exempt = |peer: &Peer| peer.manual || peer.evicted || peer.lacks_slot;
         self.peers
             .iter()
-            .filter(|(_, peer)| !(peer.manual || peer.evicted || peer.lacks_slot))
-            .flat_map(|(id, peer)| peer.connections.iter().map(move |link| (id, peer, link)))
-            .filter(|(.., link)| link.inbound)
+            .filter(move |(_, peer)| peer.inbound() && !is_exempt(peer))
     }
 
     pub(crate) fn used_inbound_slots(&self) -> usize {
         self.slots().count()
     }
 
-    /// The slots that a new peer may take: those of public inbound peers.
+    /// The slots that a new peer may take: those of public peers.
     pub(crate) fn eviction_candidates(&self) -> Vec<EvictionCandidate<PeerId>> {
         self.slots()
-            .filter(|(_, peer, _)| peer.inbound() && !peer.local)
-            .filter_map(|(id, peer, connection)| {
+            .filter(|(_, peer)| !peer.local)
+            .filter_map(|(id, peer)| {
+                let connection = peer.connections.first()?;
                 Some(EvictionCandidate {
                     peer: *id,
                     ip: ip_of(&connection.address)?,
@@ -394,6 +396,16 @@ impl PeerTable {
                 })
             })
             .collect()
+    }
+
+    /// Whether we have dialed a peer only because we discovered it, and also have a manual peer.
+    pub(crate) fn is_optional(&self, id: &PeerId) -> bool {
+        let is_discovered = |peer: &Peer| !(peer.inbound() || peer.manual || peer.is_bootnode);
+        self.peers.get(id).is_some_and(is_discovered)
+            && self
+                .peers
+                .values()
+                .any(|it| it.manual && it.status.is_some())
     }
 
     /// Number of outbound peers.

@@ -34,6 +34,7 @@ use crate::network::handle::Command;
 use crate::network::peers::driver::allowed::{self, AllowList};
 use crate::network::peers::driver::bans::{self, BanManager};
 use crate::network::peers::driver::connections::{self, ConnectionManager};
+use crate::network::peers::driver::inbound_slots;
 use crate::network::peers::driver::status_exchange::{self, StatusExchange};
 use crate::network::peers::{Misbehavior, Peer, Source};
 use crate::network::relay::compact::{Action as CompactAction, CompactBlocks, ReconstructionId};
@@ -204,8 +205,14 @@ impl Service {
                 let manual =
                     self.dialing
                         .on_connected(ctx, &mut self.discovery, peer, id, &endpoint);
-                self.connections
-                    .on_connected(ctx, peer, id, &endpoint, manual);
+                self.connections.on_connected(
+                    ctx,
+                    &self.dialing.dialer,
+                    peer,
+                    id,
+                    &endpoint,
+                    manual,
+                );
                 allowed::update_gossip(ctx, &peer);
                 self.mempool_sync.on_connected(ctx, &peer);
             }
@@ -409,11 +416,6 @@ impl Service {
             return;
         };
         peer.received += 1;
-        if peer.lacks_slot && protocol == Protocol::Status {
-            let response = Reply::Extended(Response::RateLimited, Extension::Full);
-            ctx.send_response(id, protocol, channel, response);
-            return;
-        }
         peer.exchanges_addresses |= protocol == Protocol::Addresses;
         if !check_limits(ctx, id, &envelope) {
             ctx.send_response(id, protocol, channel, Response::RateLimited);
@@ -421,7 +423,18 @@ impl Service {
         }
         let query = match (envelope.request, envelope.extension) {
             (Request::Status(status), extension) => {
-                let (ours, digest) = ctx.own_status();
+                let is_optional = matches!(
+                    extension,
+                    Some(Extension::Status {
+                        is_optional: true,
+                        ..
+                    })
+                );
+                if inbound_slots::rejects(ctx, id, &status, is_optional) {
+                    let response = Reply::Extended(Response::RateLimited, Extension::Full);
+                    return ctx.send_response(id, protocol, channel, response);
+                }
+                let (ours, digest) = ctx.own_status(&id);
                 let (tip, response) = (ours.best_hash, Response::Status(ours));
                 ctx.send_response(id, protocol, channel, Reply::Extended(response, digest));
                 if let Some(extension) = &extension {

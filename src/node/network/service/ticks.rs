@@ -13,7 +13,7 @@ use super::Service;
 use crate::network::context::Outgoing;
 use crate::network::diagnosis::reporter;
 use crate::network::discovery::driver::{self as discovery, dialing};
-use crate::network::peers::driver::{bans, connections, status_exchange};
+use crate::network::peers::driver::{bans, connections, inbound_slots, status_exchange};
 use crate::network::relay::compact::CompactBlocks;
 use crate::network::relay::driver::liveness;
 
@@ -117,6 +117,7 @@ impl Service {
         dialing::check_mdns_flood(ctx);
         bans::expire(ctx, &mut self.discovery.store, &mut self.dialing.dialer);
         self.dialing.dial_due(ctx, &mut self.discovery);
+        inbound_slots::check_waiting(ctx, now);
         status_exchange::check_handshakes(ctx, now);
         connections::check_restarted(ctx, now);
         connections::close_duplicates(ctx, now);

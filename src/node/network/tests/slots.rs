@@ -75,3 +75,47 @@ fn new_node_gets_the_spec_from_a_full_node_and_waits_for_its_chain() {
     follow(&new, &hub);
     until("the condition ends", || !has_condition(&new[0], "rejected"));
 }
+
+#[test]
+fn peers_of_one_hub_leave_the_slots_of_a_second_to_its_own_peers() {
+    let first = hub(4);
+    first.mine(3, 0);
+    let second = Node::start(None, |config| config.inbound_slots = 4);
+    let address = second.address();
+    let added = first.network.add_peer(&address);
+    assert_eq!(first.runtime.block_on(added), Ok(true));
+    let class: Vec<_> = (0..4).map(|_| Node::with_peers(&[&first])).collect();
+    follow(&class, &first);
+    until("the class has discovered the second hub", || {
+        second.peers().len() >= 3
+    });
+    let others: Vec<_> = (0..3).map(|_| Node::with_peers(&[&second])).collect();
+    let has = |hub: &Node, node: &Node| hub.peers().iter().any(|it| it.peer_id == node.id());
+    until("each node has its own hub", || {
+        others.iter().all(|it| has(&second, it)) && class.iter().all(|it| has(&first, it))
+    });
+}
+
+#[test]
+fn second_connection_of_a_peer_takes_nobodys_slot() {
+    let hub = Node::start(None, |config| {
+        config.inbound_slots = 3;
+        config.listen.push(([127, 0, 0, 1], 0).into());
+    });
+    until("both ports are open", || {
+        hub.network.listen_addresses().len() == 2
+    });
+    let addresses = hub.network.listen_addresses();
+    let addresses = addresses
+        .iter()
+        .map(|it| it.split("/p2p/").next().unwrap().to_owned());
+    let mut homes = Vec::new();
+    for count in 1..=3 {
+        assert!(!has_condition(&hub, "full"));
+        homes.push(Node::start(None, |config| {
+            config.peers = addresses.clone().collect()
+        }));
+        until("the home connects", || hub.peers().len() == count);
+        assert!(!has_condition(&homes[count - 1], "rejected"));
+    }
+}

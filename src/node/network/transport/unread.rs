@@ -142,6 +142,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Backpressure<C> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let poll = Pin::new(&mut self.inner).poll_write(context, bytes);
+        // Yamux reads in the same poll, so the reader needs no wake-up.
         self.is_write_blocked = poll.is_pending();
         poll
     }

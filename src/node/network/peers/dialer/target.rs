@@ -53,7 +53,7 @@ pub(crate) enum DisconnectReason {
     /// The peer closed our outbound connection before or soon after the handshake, as a full node
     /// without free slots does.
     Rejected,
-    /// We closed the connection to free a slot.
+    /// We closed the connection to free a slot, ours or that of the peer.
     Evicted,
 }
 

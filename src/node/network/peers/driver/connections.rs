@@ -1,4 +1,4 @@
-//! Established connections: registration, inbound eviction, duplicates and dead links.
+//! Established connections: registration, duplicates and dead links.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -11,13 +11,12 @@ use quarry_core::os::interfaces::source_for;
 use quarry_core::os::pod::is_replica;
 use quarry_core::util::{log, millis};
 
-use super::status_exchange;
+use super::inbound_slots;
 use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::context::Context;
 use crate::network::discovery::{ip_of, socket_text, strip_peer_id};
 use crate::network::handle::PeerChoice;
-use crate::network::limits::{MAX_REJECTED, REJECTION_TIME};
-use crate::network::peers::{Connection, Dialer, DisconnectReason, Peer, Rejection, Source, evict};
+use crate::network::peers::{Connection, Dialer, DisconnectReason, Peer, Rejection, Source};
 use crate::network::timer::Timer;
 use crate::network::transport::short_reason;
 
@@ -34,7 +33,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(30);
 /// Minimum interval between log lines about failed inbound connections, which anyone can cause.
 const HINT_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Admits new connections to the peer table, and evicts inbound peers when the slots are full.
+/// Adds new connections to the peer table.
 pub(crate) struct ConnectionManager {
     key_hint: Timer,
     denial_log: Timer,
@@ -84,6 +83,7 @@ impl ConnectionManager {
     pub(crate) fn on_connected(
         &mut self,
         ctx: &mut Context,
+        dialer: &Dialer,
         id: PeerId,
         connection: ConnectionId,
         endpoint: &ConnectedPoint,
@@ -129,19 +129,15 @@ impl ConnectionManager {
         if ctx.is_trusted(&id) {
             ctx.swarm.behaviour_mut().gossip.lift_quota(connection);
         }
-        let needs_slot = inbound
-            && !(manual || ctx.is_restricted())
-            && ctx.peers.used_inbound_slots() > ctx.config.inbound_slots;
-        if first && needs_slot && !evict_for(ctx, id, &address) {
-            reject(ctx, id);
-        } else if first {
-            status_exchange::start_handshake(ctx, id);
-        } else if is_old && needs_slot {
-            // The peer has restarted, and will find its slot free.
-            ctx.disconnect(id);
-        } else if needs_slot || is_old && !inbound {
-            // One side has dialed an address without knowing that it belongs to a connected peer.
+        if let Some(peer) = ctx.peers.get_mut(&id).filter(|_| first) {
+            peer.is_bootnode = dialer.leads_to(Source::Bootnode, &id);
+            inbound_slots::on_new_peer(ctx, id);
+        } else if is_old && !inbound {
+            // We dialed an address without knowing that it belongs to a connected peer.
             ctx.swarm.close_connection(connection);
+        }
+        if inbound && !ctx.is_restricted() {
+            inbound_slots::close_uncovered_duplicates(ctx);
         }
     }
 
@@ -158,35 +154,6 @@ impl ConnectionManager {
                 ctx.swarm.close_connection(*connection);
             }
         }
-    }
-}
-
-/// Frees a slot for the new peer `id` at `address`. Returns whether it is owed one.
-fn evict_for(ctx: &mut Context, id: PeerId, address: &Multiaddr) -> bool {
-    let mut candidates = ctx.peers.eviction_candidates();
-    candidates.retain(|candidate| candidate.peer != id);
-    let gone = ip_of(address).and_then(|ip| evict(ip, candidates));
-    gone.map(|gone| ctx.evict(gone)).is_some()
-}
-
-/// Keeps a peer without a slot for just long enough to request our status, and so learn why.
-fn reject(ctx: &mut Context, id: PeerId) {
-    log::debug!(peer = %id, "no free slot");
-    let until = ctx.now() + REJECTION_TIME;
-    if let Some(peer) = ctx.peers.get_mut(&id) {
-        (peer.lacks_slot, peer.handshake_until) = (true, until);
-    }
-    let rejected = ctx
-        .peers
-        .iter()
-        .filter(|it| it.1.lacks_slot && !it.1.evicted);
-    let rejected: Vec<_> = rejected.map(|(id, peer)| (peer.key, *id)).collect();
-    if let Some((_, oldest)) = rejected
-        .iter()
-        .min()
-        .filter(|_| rejected.len() > MAX_REJECTED)
-    {
-        ctx.evict(*oldest);
     }
 }
 
@@ -212,13 +179,14 @@ pub(crate) fn on_disconnected(
     if let Some(rejection) = rejection {
         let (now, at) = (ctx.now(), &rejection.at);
         let why = format!("rejects this node ({})", rejection.reason());
-        let is_bootnode = dialer.leads_to(Source::Bootnode, &id);
-        if peer.manual || is_bootnode || ctx.is_allowed(&id) {
+        if peer.manual || peer.is_bootnode || ctx.is_allowed(&id) {
             ctx.last_failure = Some(format!("the peer at {at} {why}"));
         } else if peer.local {
             ctx.lan_failure = Some((id, format!("{at}, but it {why}")));
         }
-        let is_member = peer.manual || peer.local && (is_replica() || is_bootnode);
+        let is_member = peer.manual
+            || peer.local && is_replica()
+            || peer.is_bootnode && (peer.local || peer.is_full);
         if let Some(startup) = ctx.startup.as_mut().filter(|_| is_member) {
             startup.rejection = Some((now, rejection));
         }

@@ -120,8 +120,8 @@ fn send_status(ctx: &mut Context, id: PeerId, is_poll: bool) {
         peer.next_poll = now + interval;
         peer.status_requests.try_acquire(now, 1);
     }
-    let (status, digest) = ctx.own_status();
-    let envelope = Envelope::new(Request::Status(status), Version::V1).with(Some(digest));
+    let (status, extension) = ctx.own_status(&id);
+    let envelope = Envelope::new(Request::Status(status), Version::V1).with(Some(extension));
     ctx.send_envelope(id, envelope, Outgoing::Status);
 }
 

@@ -58,9 +58,12 @@ impl MempoolSyncDriver {
     /// Compares the mempool digest in a peer's status with ours.
     pub(crate) fn on_status(&mut self, ctx: &mut Context, id: &PeerId, extension: &Extension) {
         let (now, ours) = (ctx.now(), ctx.mempool.digest());
-        if let (Some(peer), Extension::MempoolDigest(theirs)) = (ctx.peers.get_mut(id), extension) {
+        if let (Some(peer), Extension::Status { mempool_digest, .. }) =
+            (ctx.peers.get_mut(id), extension)
+        {
             peer.serves_extensions = true;
-            self.schedule.on_digest(now, peer.key, *theirs, ours);
+            self.schedule
+                .on_digest(now, peer.key, *mempool_digest, ours);
         }
     }
 
