@@ -215,7 +215,8 @@ fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerI
     let at_tip = !sync.progress(ctx).is_behind();
     // With slow validation, a gossiped block becomes our tip late; peers need not resend it.
     let is_gossiped = relay.is_recent(&status.best_hash);
-    let poll = poll_interval(ctx);
+    // Only the response to our own request can ask an optional connection to leave.
+    let poll = (!ctx.peers.is_optional(&id)).then(|| poll_interval(ctx));
     let claim = PeerStatus {
         best_hash: status.best_hash,
         best_height: status.best_height,
@@ -244,7 +245,7 @@ fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerI
         .is_none_or(|before| before.total_work < tip.chainwork);
     let needs_rebroadcast = was_behind && status.best_hash == tip.hash && !peer.serves_extensions;
     peer.agent.clone_from(&status.agent);
-    peer.next_poll = now + poll;
+    peer.next_poll = poll.map_or(peer.next_poll, |poll| now + poll);
     peer.status = Some(status);
     peer.relayed = None;
     let key = peer.key;
