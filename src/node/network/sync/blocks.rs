@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use quarry_core::primitives::{BlockHash, Work};
+use quarry_core::util::log;
 
 use super::downlink::{Arrivals, Downlink};
 use super::downloads::{BlockSource, Downloads};
@@ -58,6 +59,15 @@ struct Request {
     has_received: bool,
     /// How long our own busy link may excuse it. That is zero for a lone request near the tip.
     shared_time: Duration,
+}
+
+impl Request {
+    /// Moves the deadline, because other responses compete for our link.
+    fn excuse(&mut self, now: Duration) {
+        self.deadline.extend_to(now + STALL_TIMEOUT);
+        // If this much time comes to nothing, the peer is not excused again.
+        self.has_received |= now >= self.sent_at + PROGRESS_TIMEOUT;
+    }
 }
 
 /// The state of block download from one peer.
@@ -180,8 +190,11 @@ impl BlockSync {
     fn sources(&self, shared: &Shared) -> Vec<BlockSource> {
         let (now, block) = (shared.now, self.downloads.average());
         let is_recent = |at: Duration| now < at.saturating_add(WITHHOLD_TIMEOUT);
-        let peers = shared.peers.iter().zip(self.peers.values());
-        let sources = peers.map(|((key, peer), state)| BlockSource {
+        let peers = shared
+            .peers
+            .iter()
+            .map(|(key, peer)| (key, peer, &self.peers[key]));
+        let sources = peers.map(|(key, peer, state)| BlockSource {
             key: *key,
             height: peer.claim.best().best_height,
             is_free: peer.paused_until <= now && state.is_free(now, block),
@@ -246,6 +259,7 @@ impl BlockSync {
         let request = shared.request_id();
         self.requests.insert(request, open);
         shared.requests.insert(request, key);
+        log::debug!(peer = key.0, request = request.0, first = %hashes[0], count = hashes.len(), "requesting blocks");
         shared.actions.push(SyncAction::RequestBlocks {
             peer: key,
             request,
@@ -268,41 +282,41 @@ impl BlockSync {
         }
     }
 
-    /// Keeps requests from stalling while they compete for our link, and returns whether they do. A
-    /// silent peer stalls once the other responses have ended.
-    pub(super) fn on_traffic(
+    /// Samples the traffic. Returns whether our own link limits the download, and not one slow peer
+    /// for which the blocks of others wait.
+    pub(super) fn is_link_busy(
         &mut self,
-        shared: &mut Shared,
         now: Duration,
         received: u64,
         arrivals: Arrivals,
     ) -> bool {
         self.downlink.sample(now, received, arrivals);
+        let waits_for_one = self.downloads.held_bytes() >= MAX_WAITING_BYTES;
+        self.downlink.is_busy(now) && !(waits_for_one && self.downlink.has_spare_capacity())
+    }
+
+    /// Keeps requests from stalling while our link `is_busy`. A silent peer stalls once the other
+    /// responses have ended.
+    pub(super) fn excuse_requests(&mut self, shared: &mut Shared, now: Duration, is_busy: bool) {
         let allowed_time = match shared.requests.len() {
             _ if self.is_far_behind() => MAX_SHARED_TIME_IN_IBD,
             0 | 1 => Duration::ZERO,
             _ => MAX_SHARED_TIME,
         };
-        let is_busy = self.downlink.is_busy(now)
-            && !(self.downlink.has_spare_capacity()
-                && self.downloads.held_bytes() >= MAX_WAITING_BYTES);
         for request in self.requests.values_mut() {
             request.shared_time = allowed_time.max(request.shared_time);
-            if is_busy
-                && now < request.sent_at + request.shared_time
-                && !self.peers[&request.peer].is_unreliable
-                && let Some(peer) = shared.peers.get_mut(&request.peer)
-            {
-                request.deadline.extend_to(now + STALL_TIMEOUT);
-                // If this much time comes to nothing, the peer is not excused again.
-                request.has_received |= now >= request.sent_at + PROGRESS_TIMEOUT;
-                // Blocks are on their way, so the miner must not take them for withheld.
+            let has_time_left = now < request.sent_at + request.shared_time;
+            if is_busy && has_time_left && !self.peers[&request.peer].is_unreliable {
+                request.excuse(now);
+                // Its blocks are on their way, so the download is active, and they are not withheld.
                 self.progress_at = Some(now);
                 self.unavailable.update(now, None);
-                peer.claim.excuse_delay();
+                shared
+                    .peers
+                    .entry(request.peer)
+                    .and_modify(|it| it.claim.excuse_delay());
             }
         }
-        is_busy
     }
 
     /// Reassigns the blocks of stalled requests. Only a failure is penalized.
@@ -311,6 +325,7 @@ impl BlockSync {
             if !request.deadline.expire(shared.now) {
                 continue;
             }
+            log::debug!(peer = request.peer.0, "blocks request stalled");
             let mut was_awaited = false;
             for hash in &request.hashes {
                 was_awaited |= self.downloads.reopen(hash, request.peer);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quarry_core::primitives::{BlockHash, Work};
+use quarry_core::util::log;
 
 use super::presync::HeadersPresync;
 use super::timeouts::WITHHOLD_TIMEOUT;
@@ -211,7 +212,7 @@ impl Claim {
 
     /// Ignores the claim after an invalid response.
     pub(super) fn refute(&mut self, now: Duration, obstacle: Option<Obstacle>) {
-        self.doubts.refuted_until = Some(now + REFUTED_TIMEOUT);
+        self.refute_until(now + REFUTED_TIMEOUT);
         self.doubts.obstacle = obstacle.or(self.doubts.obstacle);
     }
 
@@ -219,8 +220,13 @@ impl Claim {
     /// another since.
     fn refute_requested(&mut self, until: Duration) {
         if self.requested.map(|it| it.status.best_hash) == Some(self.status.best_hash) {
-            self.doubts.refuted_until = Some(until);
+            self.refute_until(until);
         }
+    }
+
+    fn refute_until(&mut self, until: Duration) {
+        log::debug!(tip = %self.status.best_hash, height = self.status.best_height, "claim refuted");
+        self.doubts.refuted_until = Some(until);
     }
 
     /// Records that the peer's chain up to `last` contains a block marked invalid. There is no

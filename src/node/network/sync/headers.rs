@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use quarry_core::primitives::{BlockHash, BlockHeader, Decode, Work};
+use quarry_core::util::log;
 
 use super::claim::Obstacle;
 use super::presync::HeadersPresync;
@@ -91,11 +92,25 @@ impl HeaderPeer {
         ) && self.presync_heights().is_none()
     }
 
-    /// Whether nothing speaks against the peer's claim. In a presync, the peer has delivered
-    /// headers already, so a request must fail instead of just being slow.
+    /// Whether nothing speaks against the peer's claim.
     fn is_credible(&self, peer: &Peer, now: Duration) -> bool {
-        peer.stalls <= self.presync_heights().is_some().into() && peer.obstacle(now).is_none()
+        // In a presync, the peer has delivered headers, so a request must fail and not just be slow.
+        let excused_stalls = if self.presync_heights().is_some() {
+            1
+        } else {
+            0
+        };
+        peer.stalls <= excused_stalls && peer.obstacle(now).is_none()
     }
+}
+
+fn has_same_tip(one: &Peer, other: &Peer) -> bool {
+    one.claim.status().best_hash == other.claim.status().best_hash
+}
+
+fn is_near(one: &Peer, other: &Peer) -> bool {
+    let (one, other) = (one.claim.status(), other.claim.status());
+    one.best_height.abs_diff(other.best_height) <= IBD_THRESHOLD
 }
 
 #[derive(Debug, Default)]
@@ -120,8 +135,10 @@ impl HeaderSync {
         &'a self,
         shared: &'a Shared,
     ) -> impl Iterator<Item = (PeerKey, &'a Peer, &'a HeaderPeer)> + Clone {
-        let pairs = shared.peers.iter().zip(self.peers.values());
-        pairs.map(|((key, peer), state)| (*key, peer, state))
+        shared
+            .peers
+            .iter()
+            .map(|(key, peer)| (*key, peer, &self.peers[key]))
     }
 
     pub(super) fn presync_height(&self, key: PeerKey) -> Option<u32> {
@@ -190,11 +207,13 @@ impl HeaderSync {
     }
 
     pub(super) fn check_stalls(&mut self, shared: &mut Shared) {
-        for (peer, state) in shared.peers.values_mut().zip(self.peers.values_mut()) {
+        for (key, state) in &mut self.peers {
             if let Stage::Requested(deadline) = &mut state.stage
                 && deadline.expire(shared.now)
+                && let Some(peer) = shared.peers.get_mut(key)
             {
                 peer.stalls = peer.stalls.saturating_add(1);
+                log::debug!(peer = key.0, peer.stalls, "headers request stalled");
             }
         }
     }
@@ -203,7 +222,8 @@ impl HeaderSync {
     pub(super) fn drive(&mut self, shared: &mut Shared) {
         let (now, snapshot) = (shared.now, &shared.snapshot);
         let mut candidates = Vec::new();
-        for ((key, peer), state) in shared.peers.iter_mut().zip(self.peers.values()) {
+        for (key, peer) in &mut shared.peers {
+            let state = &self.peers[key];
             let is_idle = matches!(state.stage, Stage::Idle);
             peer.claim.expire_doubts(now, !is_idle);
             let (claim, is_forced) = (&peer.claim, state.next != Next::IfBetter);
@@ -226,41 +246,54 @@ impl HeaderSync {
         }
     }
 
+    /// The peers that occupy a header download slot.
+    fn senders<'a>(&'a self, shared: &'a Shared) -> impl Iterator<Item = &'a Peer> {
+        let senders = self.all(shared).filter(|(.., state)| state.uses_slot());
+        senders.map(|(_, peer, _)| peer)
+    }
+
+    /// Whether two presyncs of about the same chain run, which suffice even if one peer is slow.
+    /// Only older peers count, so that new ones cannot keep the chain back.
+    fn is_presynced_by_others(&self, shared: &Shared, key: PeerKey) -> bool {
+        let presyncs = self.all(shared).filter(|(other, peer, state)| {
+            let is_running = state.presync_heights().is_some() && peer.stalls == 0;
+            let is_credible = state.is_credible(peer, shared.now);
+            *other < key && is_running && is_credible && is_near(peer, &shared.peers[&key])
+        });
+        presyncs.count() >= 2
+    }
+
+    /// Whether another peer is sending the many headers that we lack of this peer's chain. Each new
+    /// block then has an unknown parent, and must not make every peer send the whole chain.
+    fn is_long_download_covered(&self, shared: &Shared, peer: &Peer) -> bool {
+        let height = peer.claim.status().best_height;
+        let delivers = |other: &Peer| other.claim.sent_work().is_some() && is_near(other, peer);
+        height.saturating_sub(shared.snapshot.best_header_height) as usize > MAX_HEADERS
+            && self
+                .senders(shared)
+                .any(|it| has_same_tip(it, peer) || delivers(it))
+    }
+
     /// Requests headers from a peer, unless enough others are sending them.
     fn request(&mut self, shared: &mut Shared, key: PeerKey) {
         let (peer, state) = (&shared.peers[&key], &self.peers[&key]);
-        let (now, snapshot, claimed) = (shared.now, &shared.snapshot, peer.claim.status());
+        let (now, snapshot) = (shared.now, &shared.snapshot);
+        let is_better = peer.claim.is_better(snapshot);
+        if is_better && self.is_presynced_by_others(shared, key)
+            || state.presync.is_none() && self.is_long_download_covered(shared, peer)
+        {
+            let stop = |it: &mut HeaderPeer| (it.next, it.presync) = (Next::IfBetter, None);
+            self.peers.entry(key).and_modify(stop);
+            return;
+        }
         let (next, limit) = match (&state.presync, state.next) {
             (Some(presync), _) => (Next::After(presync.next()), usize::MAX),
             (None, Next::IfBetter) => (Next::IfBetter, MAX_HEADER_DOWNLOADS),
             (None, next) => (next, MAX_FORCED_HEADER_DOWNLOADS),
         };
-        let height = claimed.best_height;
-        let is_near = |it: &Peer| it.claim.status().best_height.abs_diff(height) <= IBD_THRESHOLD;
-        let (mut count, mut same, mut is_covered) = (0, false, false);
-        for (_, other, _) in self.all(shared).filter(|(.., it)| it.uses_slot()) {
-            count += 1;
-            same |= other.claim.status().best_hash == claimed.best_hash;
-            is_covered |= other.claim.sent_work().is_some() && is_near(other);
-        }
-        // While we are far behind, each new block has an unknown parent and changes the tips. It
-        // must not make every peer send the whole chain.
-        let is_far = height.saturating_sub(snapshot.best_header_height) as usize > MAX_HEADERS;
-        // Two presyncs of a chain suffice, in case one peer is slow. Only older peers count, so new
-        // ones cannot keep it back.
-        let presyncs = self.all(shared).filter(|(other, peer, state)| {
-            let is_running = state.presync_heights().is_some() && peer.stalls == 0;
-            *other < key && is_running && state.is_credible(peer, now) && is_near(peer)
-        });
-        let is_better = peer.claim.is_better(snapshot);
-        let is_presynced = presyncs.count() >= 2;
-        if is_better && is_presynced || is_far && (same || is_covered) && state.presync.is_none() {
-            let stop = |it: &mut HeaderPeer| (it.next, it.presync) = (Next::IfBetter, None);
-            self.peers.entry(key).and_modify(stop);
-            return;
-        }
-        // Two peers with the same tip would send the same headers.
-        if count >= limit || same && next == Next::IfBetter || !shared.may_request() {
+        let is_duplicate =
+            next == Next::IfBetter && self.senders(shared).any(|it| has_same_tip(it, peer));
+        if is_duplicate || self.senders(shared).count() >= limit || !shared.may_request() {
             return;
         }
         let after = match next {
@@ -282,6 +315,12 @@ impl HeaderSync {
         state.next = Next::IfBetter;
         state.stage = Stage::Requested(Deadline::At(now + stall_timeout(peer.stalls)));
         shared.requests.insert(request, key);
+        log::debug!(
+            peer = key.0,
+            request = request.0,
+            ?next,
+            "requesting headers"
+        );
         shared.actions.push(SyncAction::RequestHeaders {
             peer: key,
             request,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quarry_core::primitives::{Block, BlockHash};
+use quarry_core::util::log;
 
 use super::blocks::BlockSync;
 use super::claim::Obstacle;
@@ -162,6 +163,12 @@ impl Sync {
         let Some(key) = shared.requests.remove(&request) else {
             return;
         };
+        log::debug!(
+            peer = key.0,
+            request = request.0,
+            ?failure,
+            "request failed"
+        );
         if self.blocks.has_request(request) {
             self.blocks.on_failed(shared, request, failure);
         } else {
@@ -186,9 +193,8 @@ impl Sync {
 
     /// Records the bytes that the node has `received` in total, which may excuse slow responses.
     pub(crate) fn on_traffic(&mut self, now: Duration, received: u64, arrivals: Arrivals) {
-        let is_busy = self
-            .blocks
-            .on_traffic(&mut self.shared, now, received, arrivals);
+        let is_busy = self.blocks.is_link_busy(now, received, arrivals);
+        self.blocks.excuse_requests(&mut self.shared, now, is_busy);
         // Only a download of blocks excuses slow headers, or they would excuse each other.
         if is_busy && !self.blocks.downloads.is_empty() {
             self.headers.extend(now + STALL_TIMEOUT, |_| true);
