@@ -496,8 +496,8 @@ fn restore_keeps_a_freed_id_whose_payment_has_returned_and_may_have_reached_a_pe
 }
 
 #[test]
-fn restore_drops_later_ids_until_the_network_or_the_wallet_has_had_a_peer() {
-    let (datadir, other, moved) = (easy_network(), easy_network(), easy_network());
+fn restore_drops_later_ids_until_the_network_has_had_a_peer() {
+    let (datadir, other) = (easy_network(), easy_network());
     let order = format!("send --to {NOBODY} --amount 7 --id 1");
     for line in ["mine 101", "snapshot save clean", &order] {
         run(&datadir, line).ok();
@@ -524,13 +524,6 @@ fn restore_drops_later_ids_until_the_network_or_the_wallet_has_had_a_peer() {
     restore();
     let _node = join();
     assert_eq!(run(&datadir, &order).ok(), receipt);
-
-    let copy = moved.file("wallet.json");
-    datadir
-        .run(&["rpc", "backupwallet", copy.to_str().unwrap()])
-        .ok();
-    run(&moved, "mine 1").ok();
-    assert_eq!(moved.json(&["reset", "--yes"])["ids_kept"], true);
 }
 
 #[test]
@@ -550,37 +543,20 @@ fn regtest_fixture_with_a_peer_uses_its_ids_again() {
     assert_eq!(datadir.balance(NOBODY), "7");
 }
 
-/// The first node may have met peers after it paid, which the second cannot know.
 #[test]
-fn reset_keeps_the_ids_of_a_wallet_from_another_data_directory() {
-    let (first, second) = (regtest(), regtest());
+fn copy_of_a_network_without_peers_uses_its_ids_again() {
+    let (first, copy) = (easy_network(), DataDir::new());
     let order = format!("send --to {NOBODY} --amount 7 --id 1");
-    for line in ["mine 101", &order] {
+    for line in ["mine 3", "snapshot save clean", &order] {
         run(&first, line).ok();
     }
-    for file in ["wallet.json", "wallet.json.sent"] {
-        fs::copy(first.file(file), second.file(file)).unwrap();
-    }
-    run(&second, "mine 1").ok();
-    assert_eq!(second.json(&["reset", "--yes"])["ids_kept"], true);
-    assert_eq!(first.json(&["reset", "--yes"])["ids_kept"], false);
-}
-
-#[test]
-fn restore_drops_later_ids_although_its_snapshot_has_one_from_elsewhere() {
-    let (first, second) = (easy_network(), easy_network());
-    let order = |id| format!("send --to {NOBODY} --amount 7 --id {id}");
-    for line in ["mine 1", &order(1)] {
-        run(&first, line).ok();
-    }
-    for file in ["wallet.json", "wallet.json.sent"] {
-        fs::copy(first.file(file), second.file(file)).unwrap();
-    }
-    for line in ["mine 3", "snapshot save clean", &order(2)] {
-        run(&second, line).ok();
-    }
-    let restored = run(&second, "snapshot restore clean");
+    let line = format!("cp -a '{}'/. \"$QUARRY_DATADIR\"", first.path().display());
+    copy.shell(&line).ok();
+    let restored = run(&copy, "snapshot restore clean");
     assert!(restored.stderr.contains("drops 1 payment"), "{restored:?}");
+    run(&copy, &order).ok();
+    assert_eq!(copy.balance(NOBODY), "7");
+    assert_eq!(copy.json(&["reset", "--yes"])["ids_kept"], false);
 }
 
 #[test]

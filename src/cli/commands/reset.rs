@@ -24,8 +24,7 @@ pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
         context.datadir.path().display()
     );
     let has_chain = context.network().has_chain();
-    let keeps_ids = context.datadir.reset_keeps_ids(&context.spec);
-    let keeps_ids = !has_chain || keeps_ids.or_fail_to("list the wallets")?;
+    let keeps_ids = !has_chain || context.datadir.reset_keeps_ids(&context.spec);
     let consequences = if keeps_ids { WITH_PEERS } else { ALONE };
     if has_chain {
         if !is_confirmed {

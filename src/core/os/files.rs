@@ -6,9 +6,7 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
 
 #[allow(deprecated)]
 pub use super::compat::files::*;
@@ -16,15 +14,6 @@ pub use super::compat::files::*;
 /// Suffix of temporary files. It is unusual on purpose, because a write deletes any existing file
 /// at its temporary path.
 const TEMP_SUFFIX: &str = ".unfinished";
-
-/// Returns a number that a file or a directory keeps for life, and that a copy of it does not share.
-/// The time of its creation, where known, separates equal inode numbers on different machines.
-pub fn identity(path: &Path) -> Option<u64> {
-    let metadata = path.metadata().ok()?;
-    let created = metadata.created().unwrap_or(UNIX_EPOCH);
-    let created = created.duration_since(UNIX_EPOCH).unwrap_or_default();
-    Some(metadata.ino() ^ (created.as_secs() << 30) ^ u64::from(created.subsec_nanos()))
-}
 
 /// The read permissions of a new file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,7 +7,6 @@ use std::time::Instant;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
-use quarry_core::os::files;
 use quarry_core::primitives::PubkeyHash;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinError;
@@ -99,12 +98,8 @@ impl Peers for NodePeers {
         network.is_some_and(|it| it.status().borrow().peers > 0)
     }
 
-    fn has_had_any(&self) -> bool {
-        self.has_any() || self.database.parent().is_some_and(has_had_peers)
-    }
-
-    fn lone_node(&self) -> Option<u64> {
-        files::identity(self.database.parent()?).filter(|_| !self.has_had_any())
+    fn is_cut_off(&self) -> bool {
+        !self.has_any() && self.database.parent().is_some_and(has_had_peers)
     }
 
     fn is_chain_partial(&self) -> bool {

@@ -26,9 +26,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::os::files::{
-    Readers, create_private_dir, create_private_dir_all, identity, write_atomic,
-};
+use quarry_core::os::files::{Readers, create_private_dir, create_private_dir_all, write_atomic};
 use quarry_core::primitives::{BlockHash, unix_now};
 use quarry_core::util::log;
 use serde::{Deserialize, Serialize};
@@ -332,8 +330,7 @@ impl Snapshots {
         has_had_peers: bool,
     ) -> Result<Snapshot> {
         let manifest = self.verify(name, spec)?;
-        let lone_node = identity(&self.network).filter(|_| !has_had_peers);
-        let warnings = wallets::check(self.data_dir(), &self.path(name)?, spec, lone_node)?;
+        let warnings = wallets::check(self.data_dir(), &self.path(name)?, spec, has_had_peers)?;
         let marker = self.dir.join(RESTORING);
         write_atomic(&marker, name.as_bytes(), Readers::AsUsual).map_err(at(&marker))?;
         Ok(Snapshot {
@@ -366,8 +363,7 @@ impl Snapshots {
             files::mirror(&from.join(file), &self.network.join(file))?;
         }
         files::sync(&self.network)?;
-        let lone_node = identity(&self.network).filter(|_| !has_had_peers());
-        wallets::roll_back(self.data_dir(), &from, spec, lone_node)?;
+        wallets::roll_back(self.data_dir(), &from, spec, has_had_peers())?;
         files::remove(&self.dir.join(RESTORING))?;
         files::sync(&self.dir)?;
         log::info!(name, "snapshot restored");

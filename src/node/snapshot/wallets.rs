@@ -38,13 +38,8 @@ pub(super) fn save(data_dir: &Path, snapshot: &Path) -> Result<()> {
 
 /// Whether a restore keeps the later payment IDs. On regtest, it is the fixture of a test, which may
 /// restore several nodes and use the IDs again.
-fn keeps_ids(
-    wallet: &Wallet,
-    saved: Option<&Wallet>,
-    spec: &ChainSpec,
-    lone_node: Option<u64>,
-) -> bool {
-    *spec != ChainSpec::regtest() && wallet.must_keep_ids(spec.chain_id(), saved, lone_node)
+fn keeps_ids(spec: &ChainSpec, has_had_peers: bool) -> bool {
+    has_had_peers && *spec != ChainSpec::regtest()
 }
 
 /// Checks that every wallet opens. Returns the warnings about the payment IDs that the snapshot lacks.
@@ -52,7 +47,7 @@ pub(super) fn check(
     data_dir: &Path,
     snapshot: &Path,
     spec: &ChainSpec,
-    lone_node: Option<u64>,
+    has_had_peers: bool,
 ) -> Result<Vec<String>> {
     // An open wallet holds a file descriptor, so they are opened in turn.
     let saved_files = wallet_files(snapshot)?;
@@ -64,7 +59,7 @@ pub(super) fn check(
         let wallet = Wallet::open(data_dir.join(&file))?;
         let saved = saved_files.contains(&file).then(|| snapshot.join(&file));
         let saved = saved.map(Wallet::open).transpose()?;
-        let (verb, consequence) = if keeps_ids(&wallet, saved.as_ref(), spec, lone_node) {
+        let (verb, consequence) = if keeps_ids(spec, has_had_peers) {
             ("keeps", "because a peer may bring the payments back")
         } else {
             ("drops", "so a repeated order pays again")
@@ -85,7 +80,7 @@ pub(super) fn roll_back(
     data_dir: &Path,
     snapshot: &Path,
     spec: &ChainSpec,
-    lone_node: Option<u64>,
+    has_had_peers: bool,
 ) -> Result<()> {
     let saved_files = wallet_files(snapshot)?;
     for file in saved_files
@@ -108,7 +103,7 @@ pub(super) fn roll_back(
                 copy.display()
             );
         }
-        let keeps_ids = keeps_ids(&wallet, saved.as_ref(), spec, lone_node);
+        let keeps_ids = keeps_ids(spec, has_had_peers);
         wallet.roll_back(&spec.chain_id(), saved.as_ref(), keeps_ids)?;
     }
     Ok(())
@@ -126,7 +121,7 @@ mod tests {
         let saved = Wallet::create(&path, None).expect("writable directory");
         save(&data_dir, &snapshot).expect("writable directory");
         std::fs::remove_file(&path).expect("the file exists");
-        roll_back(&data_dir, &snapshot, &ChainSpec::regtest(), None).expect("valid snapshot");
+        roll_back(&data_dir, &snapshot, &ChainSpec::regtest(), false).expect("valid snapshot");
         let restored = Wallet::open(&path).expect("the wallet is back");
         assert_eq!(restored.fingerprint(), saved.fingerprint());
     }

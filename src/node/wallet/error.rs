@@ -266,9 +266,7 @@ pub enum PaymentError {
     #[error("the wallet has no key for the coins of {0}; pay from one of its own addresses")]
     NotOurs(PubkeyHash),
     /// The balance suffices only with coins that are locked or spent by unconfirmed transactions.
-    #[error(
-        "the required coins are locked or spent by unconfirmed transactions; start the node with `quarry up` to rebroadcast those transactions"
-    )]
+    #[error("the required coins are locked or spent by unconfirmed transactions")]
     Reserved,
     /// The wallet is locked, watch-only or corrupt.
     #[error(transparent)]

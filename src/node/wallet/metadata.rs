@@ -161,18 +161,6 @@ impl Wallet {
         self.history_file().append(&lock, chain, records)
     }
 
-    /// Whether another node may have a payment whose idempotency key the backup `saved` lacks, and so
-    /// may bring it back. `lone_node` identifies the wallet's present node, if that has never had a peer.
-    pub(crate) fn must_keep_ids(
-        &self,
-        chain: ChainId,
-        saved: Option<&Self>,
-        lone_node: Option<u64>,
-    ) -> bool {
-        let mut keys = self.journal.ids_since(chain, saved.map(|it| &it.journal));
-        lone_node.is_none() || keys.any(|key| key.lone_node != lone_node)
-    }
-
     /// Counts the idempotency keys of a chain that the backup `saved` lacks.
     pub(crate) fn count_ids_since(&self, chain: ChainId, saved: Option<&Self>) -> usize {
         self.journal

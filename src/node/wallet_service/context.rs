@@ -15,19 +15,11 @@ use crate::mempool::MempoolHandle;
 pub(crate) trait Peers: Send + Sync {
     fn has_any(&self) -> bool;
 
-    /// Whether the node has ever had a peer on this network.
-    fn has_had_any(&self) -> bool;
-
-    /// Identifies the node's network directory, if the node has never had a peer.
-    fn lone_node(&self) -> Option<u64>;
-
     /// Whether the node is about to get blocks that may change what has become of a payment.
     fn is_chain_partial(&self) -> bool;
 
     /// Whether the node has no peer, although it has had some.
-    fn is_cut_off(&self) -> bool {
-        !self.has_any() && self.has_had_any()
-    }
+    fn is_cut_off(&self) -> bool;
 }
 
 /// Handles to the chain, mempool and clock that wallets sync with. Cheap to clone.

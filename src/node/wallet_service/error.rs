@@ -65,19 +65,17 @@ pub enum Error {
     PrivateKeysDisabled,
     #[error("the transaction was rejected: {} ({})", .0.reject_reason(), .0)]
     Rejected(RejectError),
-    /// A higher fee would replace the other transaction, which only a fee bump intends.
     #[error(
-        "the transaction was rejected: {} ({}). Another one has just spent the same coins, perhaps from another copy of this wallet; nothing was sent, so try again with the same fee", .0.reject_reason(), .0
+        "the transaction was rejected: {} ({}). Another one has just spent the same coins, so nothing was sent; a higher fee would replace that transaction", .0.reject_reason(), .0
     )]
     Conflict(RejectError),
     #[error("the ID {} belongs to the payment {txid}, which has another recipient or amount", quoted(.id))]
     IdInUse { id: String, txid: Txid },
-    #[error("the payment {txid} with the ID {} is {state}; {advice}", quoted(.id))]
+    #[error("the payment {txid} with the ID {} is {state}; it may still arrive, so another payment could pay twice", quoted(.id))]
     IdFailed {
         id: String,
         txid: Txid,
         state: String,
-        advice: &'static str,
     },
     #[error(
         "the state of the payment {txid} with the ID {} is unknown until the node has all blocks; try again with the same ID", quoted(.id)

@@ -95,18 +95,8 @@ impl KeyedRequest {
         if db_read(context.reader().transaction(&txid))?.is_some() {
             return Ok(Some(receipt));
         }
-        let advice = if fate.is_beyond_return(context, open.tx_store.is_abandoned(&txid)) {
-            "a new payment needs a new ID"
-        } else {
-            "it may still arrive, so another payment could pay twice"
-        };
         let state = fate.to_string();
-        Err(Error::IdFailed {
-            id,
-            txid,
-            state,
-            advice,
-        })
+        Err(Error::IdFailed { id, txid, state })
     }
 
     pub(super) fn id(&self) -> &str {
@@ -121,7 +111,6 @@ impl KeyedRequest {
             txid: signed.txid,
             fee: signed.fee,
             change: signed.change.unwrap_or(Amount::ZERO),
-            lone_node: context.peers.lone_node(),
             freed: None,
         }
     }

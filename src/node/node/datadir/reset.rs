@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::os::files::{create_private_dir_all, identity};
+use quarry_core::os::files::create_private_dir_all;
 use quarry_core::util::log;
 
 use super::DataDir;
@@ -21,11 +21,8 @@ impl DataDir {
     /// Whether another node may bring the wallets' payments back after a reset. Otherwise the wallets
     /// forget them, and free their IDs.
     #[doc(hidden)]
-    pub fn reset_keeps_ids(&self, spec: &ChainSpec) -> io::Result<bool> {
-        let (chain, network) = (spec.chain_id(), self.network(spec));
-        let lone_node = identity(network.path()).filter(|_| !may_have_had_peers(network.path()));
-        let mut wallets = self.wallets()?.flatten();
-        Ok(lone_node.is_none() || wallets.any(|it| it.must_keep_ids(chain, None, lone_node)))
+    pub fn reset_keeps_ids(&self, spec: &ChainSpec) -> bool {
+        may_have_had_peers(self.network(spec).path())
     }
 
     /// Opens one wallet after the other.
@@ -55,7 +52,7 @@ impl DataDir {
         create_private_dir_all(&database)?;
         let lock = DatabaseLock::acquire(&database)?.ok_or_else(|| in_use(&network))?;
         // The new chain can have the same rewards, with which the wallets would pay everything again.
-        let (chain, keeps_ids) = (spec.chain_id(), self.reset_keeps_ids(spec)?);
+        let (chain, keeps_ids) = (spec.chain_id(), self.reset_keeps_ids(spec));
         for wallet in self.wallets()? {
             match wallet {
                 Ok(mut wallet) => wallet.abandon_all(chain)?,

@@ -16,10 +16,6 @@ pub(crate) struct PaymentId {
     pub(crate) txid: Txid,
     pub(crate) fee: Amount,
     pub(crate) change: Amount,
-    /// Identifies the network directory of the paying node, if that node had never had a peer. Only
-    /// that node can later know that no other node has the payment.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) lone_node: Option<u64>,
     /// Set once a reset has freed the key for a new payment. Until that payment, the key applies again
     /// if the deleted chain returns. It holds the transaction in hex, or nothing if that was lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -93,6 +89,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn key_of_release_0_6_opens_without_its_lone_node() {
+        let key = serde_json::json!({
+            "chain": ChainSpec::regtest().chain_id(), "id": "a", "request": "",
+            "txid": Txid::from_bytes([1; 32]), "fee": Amount::ZERO, "change": Amount::ZERO,
+            "lone_node": 1_919_191_919_191_919_191_u64,
+        });
+        assert_eq!(serde_json::from_value::<PaymentId>(key).unwrap().id, "a");
+    }
+
+    #[test]
     fn key_that_was_stored_with_blanks_matches_and_keeps_its_own_payment() {
         let (chain, mut ids) = (ChainSpec::regtest().chain_id(), PaymentIds::default());
         for (number, id) in (1..).zip(["\u{feff}a\r", "b\r", "b"]) {
@@ -103,7 +109,6 @@ mod tests {
                 txid: Txid::from_bytes([number; 32]),
                 fee: Amount::ZERO,
                 change: Amount::ZERO,
-                lone_node: None,
                 freed: None,
             });
         }

@@ -151,7 +151,6 @@ fn record_keyed(wallet: &mut Wallet, number: u32) {
         txid: sent.txid,
         fee: Amount::ZERO,
         change: Amount::ZERO,
-        lone_node: None,
         freed: None,
     };
     wallet

@@ -152,26 +152,6 @@ impl Fate {
         }
     }
 
-    /// Whether the payment is lost, and no chain that the node knows is likely to bring it back.
-    pub(super) fn is_beyond_return(self, context: &WalletContext, is_abandoned: bool) -> bool {
-        let deep = context
-            .reader()
-            .tip()
-            .height
-            .saturating_sub(SHALLOW_DEPTH - 1);
-        let has_no_rival = || {
-            let rivals = context.reader().side_headers(deep..u32::MAX);
-            rivals.is_ok_and(|mut it| it.next().is_none())
-        };
-        let is_deep = match self {
-            // A reset or a restore abandons a payment, and deletes the headers of the chain that has it.
-            Self::Lost(Loss::Conflict(height, None)) => height <= deep && !is_abandoned,
-            Self::Lost(Loss::RewardErased) => true,
-            _ => false,
-        };
-        is_deep && has_no_rival() && !context.peers.is_cut_off()
-    }
-
     /// Explains a state other than confirmed or in the mempool.
     pub(crate) fn reason(self) -> Option<String> {
         let reason: &str = match self {

@@ -114,23 +114,19 @@ fn blanks_and_line_ends_around_a_key_do_not_count() {
 }
 
 #[test]
-fn new_key_is_advised_only_once_the_loss_is_deep() {
+fn lost_payment_may_still_arrive_however_deep_its_loss() {
     let node = Node::like_dev();
-    let advises = || {
-        let error = &node.request_at("/", "sendtoaddress", order(1, "a"))["error"];
-        assert_eq!(error["code"], -4);
-        error["message"].to_string().contains("new ID")
-    };
     node.mine_to_wallet("", 1);
     node.call("sendtoaddress", order(1, "a"));
-    let block = node.fork_at(1);
-    node.mine_elsewhere(4);
-    assert!(!advises());
-    node.mine_elsewhere(2);
-    assert!(advises());
-    node.return_to(&block);
+    node.fork_at(1);
     node.mine_elsewhere(20);
-    assert!(!advises(), "it is dropped, but valid");
+    let error = &node.request_at("/", "sendtoaddress", order(1, "a"))["error"];
+    assert_eq!(error["code"], -4);
+    let message = error["message"].to_string();
+    assert!(
+        message.contains("is lost") && message.contains("may still arrive"),
+        "{message}"
+    );
 }
 
 #[test]
