@@ -72,7 +72,7 @@ impl Request {
 
 /// The state of block download from one peer.
 #[derive(Debug, Default)]
-struct BlockPeer {
+pub(super) struct BlockPeer {
     /// Block requests in flight.
     requests: usize,
     /// Target size of a request.
@@ -90,6 +90,17 @@ struct BlockPeer {
 }
 
 impl BlockPeer {
+    pub(super) fn new() -> Self {
+        Self {
+            request_bytes: INITIAL_REQUEST_BYTES,
+            ..Self::default()
+        }
+    }
+
+    pub(super) const fn on_new_tip(&mut self) {
+        (self.empty, self.retry_at) = (0, Duration::ZERO);
+    }
+
     /// Whether a request can be sent now. A peer whose request size is below the average `block`
     /// size gets only one request at a time.
     fn is_free(&self, now: Duration, block: usize) -> bool {
@@ -112,8 +123,6 @@ impl BlockPeer {
 pub(super) struct BlockSync {
     pub(super) downloads: Downloads,
     pub(super) unavailable: UnavailableBlocks,
-    /// Has the same keys as [`Shared::peers`].
-    peers: BTreeMap<PeerKey, BlockPeer>,
     requests: BTreeMap<RequestId, Request>,
     downlink: Downlink,
     /// When the download last progressed: a block was accepted, or it started for a target with
@@ -124,18 +133,7 @@ pub(super) struct BlockSync {
 }
 
 impl BlockSync {
-    pub(super) fn on_status(&mut self, key: PeerKey, is_new_tip: bool) {
-        let state = self.peers.entry(key).or_insert_with(|| BlockPeer {
-            request_bytes: INITIAL_REQUEST_BYTES,
-            ..BlockPeer::default()
-        });
-        if is_new_tip {
-            (state.empty, state.retry_at) = (0, Duration::ZERO);
-        }
-    }
-
     pub(super) fn remove_peer(&mut self, key: PeerKey) {
-        self.peers.remove(&key);
         self.requests.retain(|_, request| request.peer != key);
         self.downloads.forget_peer(key);
     }
@@ -190,15 +188,11 @@ impl BlockSync {
     fn sources(&self, shared: &Shared) -> Vec<BlockSource> {
         let (now, block) = (shared.now, self.downloads.average());
         let is_recent = |at: Duration| now < at.saturating_add(WITHHOLD_TIMEOUT);
-        let peers = shared
-            .peers
-            .iter()
-            .map(|(key, peer)| (key, peer, &self.peers[key]));
-        let sources = peers.map(|(key, peer, state)| BlockSource {
+        let sources = shared.peers.iter().map(|(key, peer)| BlockSource {
             key: *key,
             height: peer.claim.best().best_height,
-            is_free: peer.paused_until <= now && state.is_free(now, block),
-            is_responsive: peer.stalls == 0 || state.delivered_at.is_some_and(is_recent),
+            is_free: peer.paused_until <= now && peer.blocks.is_free(now, block),
+            is_responsive: peer.stalls == 0 || peer.blocks.delivered_at.is_some_and(is_recent),
         });
         sources.collect()
     }
@@ -209,10 +203,11 @@ impl BlockSync {
         let turns = (shared.now.as_secs() / TURN.as_secs()) as usize..;
         let mut usable = Vec::new();
         for (source, turn) in sources.iter().zip(turns).filter(|(it, _)| it.is_free) {
-            let (peer, state) = (&shared.peers[&source.key], &self.peers[&source.key]);
+            let peer = &shared.peers[&source.key];
             let is_elsewhere = peer.claim.best().best_hash != shared.snapshot.goal;
             let turn = turn % sources.len();
-            usable.push((state.requests, peer.stalls, is_elsewhere, turn, source.key));
+            let requests = peer.blocks.requests;
+            usable.push((requests, peer.stalls, is_elsewhere, turn, source.key));
         }
         // Prefer idle peers, then peers with few stalls, then peers whose tip is the sync target.
         // Equal peers take turns, so that the fast ones are found.
@@ -231,21 +226,21 @@ impl BlockSync {
     }
 
     fn request(&mut self, shared: &mut Shared, key: PeerKey, share: usize) {
-        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
+        let Some(peer) = shared.peers.get_mut(&key) else {
             return;
         };
         let (now, block) = (shared.now, self.downloads.average());
-        let share = share.min(state.request_bytes / block).max(1);
+        let share = share.min(peer.blocks.request_bytes / block).max(1);
         let height = peer.claim.best().best_height;
         let hashes = self.downloads.choose(now, key, height, share);
-        let cost = blocks_request_cost(hashes.len(), state.is_unmetered);
+        let cost = blocks_request_cost(hashes.len(), peer.blocks.is_unmetered);
         if hashes.is_empty() || !peer.quota.try_acquire(now, cost) {
             return;
         }
         for hash in &hashes {
             self.downloads.mark_requested(hash, key);
         }
-        state.requests += 1;
+        peer.blocks.requests += 1;
         let bytes = (hashes.len() * block).min(BLOCKS_SOFT_LIMIT);
         let timeout = STALL_TIMEOUT + Duration::from_millis((bytes / MIN_THROUGHPUT) as u64);
         let open = Request {
@@ -268,10 +263,16 @@ impl BlockSync {
     }
 
     /// Extends the deadline of a request whose response is arriving.
-    pub(super) fn on_progress(&mut self, now: Duration, id: RequestId, progress: Progress) {
+    pub(super) fn on_progress(
+        &mut self,
+        shared: &Shared,
+        now: Duration,
+        id: RequestId,
+        progress: Progress,
+    ) {
         if let Some(request) = self.requests.get_mut(&id)
             && request.deadline != Deadline::Stalled
-            && !self.peers[&request.peer].is_unreliable
+            && !shared.peers[&request.peer].blocks.is_unreliable
             && self.downloads.held_bytes() < MAX_WAITING_BYTES
         {
             request.deadline.extend_to(progress.until);
@@ -306,15 +307,12 @@ impl BlockSync {
         for request in self.requests.values_mut() {
             request.shared_time = allowed_time.max(request.shared_time);
             let has_time_left = now < request.sent_at + request.shared_time;
-            if is_busy && has_time_left && !self.peers[&request.peer].is_unreliable {
+            if is_busy && has_time_left && !shared.peers[&request.peer].blocks.is_unreliable {
                 request.excuse(now);
                 // Its blocks are on their way, so the download is active, and they are not withheld.
                 self.progress_at = Some(now);
                 self.unavailable.update(now, None);
-                shared
-                    .peers
-                    .entry(request.peer)
-                    .and_modify(|it| it.claim.excuse_delay());
+                shared.with_peer(request.peer, |it| it.claim.excuse_delay());
             }
         }
     }
@@ -353,15 +351,16 @@ impl BlockSync {
         for hash in &request.hashes {
             self.downloads.end(hash, key, failed);
         }
-        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
+        let Some(peer) = shared.peers.get_mut(&key) else {
             return;
         };
-        state.requests -= 1;
+        peer.blocks.requests -= 1;
         if failure == RequestFailure::Timeout {
-            state.adapt_request_size(now.saturating_sub(request.sent_at));
+            peer.blocks
+                .adapt_request_size(now.saturating_sub(request.sent_at));
         }
         if failed {
-            state.is_unreliable |= request.has_received;
+            peer.blocks.is_unreliable |= request.has_received;
             peer.claim.on_block_missing(now, shared.snapshot.goal);
         }
     }
@@ -399,21 +398,21 @@ impl BlockSync {
             let is_passed = last.is_none_or(|last| index < last) && !sent.contains(hash);
             self.downloads.end(hash, key, is_passed);
         }
-        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
+        let Some(peer) = shared.peers.get_mut(&key) else {
             return;
         };
-        state.requests -= 1;
-        state.is_unmetered = response.is_unmetered;
+        peer.blocks.requests -= 1;
+        peer.blocks.is_unmetered = response.is_unmetered;
         if !response.is_unmetered {
             peer.quota.charge(cost as u64);
         }
         if sent.is_empty() {
             // This is not misbehavior: a peer relays an announcement before it has the block, and
             // may leave a chain after sending its headers.
-            state.is_unreliable |= request.has_received;
-            state.retry_at = now + retry_after(state.empty);
-            state.empty = state.empty.saturating_add(1);
-            if state.empty >= MAX_EMPTY {
+            peer.blocks.is_unreliable |= request.has_received;
+            peer.blocks.retry_at = now + retry_after(peer.blocks.empty);
+            peer.blocks.empty = peer.blocks.empty.saturating_add(1);
+            if peer.blocks.empty >= MAX_EMPTY {
                 peer.claim.forget_unclaimed();
             }
             peer.claim.on_block_missing(now, shared.snapshot.goal);
@@ -422,9 +421,10 @@ impl BlockSync {
                 // The peer was only slow, so lift its backoff.
                 peer.paused_until = now;
             }
-            (peer.stalls, state.empty, state.delivered_at) = (0, 0, Some(now));
+            (peer.stalls, peer.blocks.empty, peer.blocks.delivered_at) = (0, 0, Some(now));
             peer.claim.on_block_delivered();
-            state.adapt_request_size(now.saturating_sub(request.sent_at));
+            peer.blocks
+                .adapt_request_size(now.saturating_sub(request.sent_at));
         }
         if has_unsolicited {
             peer.back_off(now);
@@ -458,9 +458,7 @@ impl BlockSync {
             unconnected.extend(sender.filter(|_| *result == UnknownParent));
             if let Some((key, misbehavior)) = sender.zip(misbehavior) {
                 self.downloads.end(hash, key, true);
-                self.peers
-                    .entry(key)
-                    .and_modify(|it| it.is_unreliable = true);
+                shared.with_peer(key, |it| it.blocks.is_unreliable = true);
                 shared.penalize(key, misbehavior);
             }
         }

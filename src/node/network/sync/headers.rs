@@ -1,7 +1,6 @@
 //! Header sync: selects peers to request headers from, and handles their responses.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -63,7 +62,7 @@ enum Next {
 
 /// The state of header sync with one peer.
 #[derive(Debug, Default)]
-struct HeaderPeer {
+pub(super) struct HeaderPeer {
     stage: Stage,
     next: Next,
     /// Presync state, while the peer's chain has not shown enough work to be stored.
@@ -74,7 +73,7 @@ struct HeaderPeer {
 
 impl HeaderPeer {
     /// The heights that the presync has covered, while one runs.
-    fn presync_heights(&self) -> Option<Range<u32>> {
+    pub(super) fn presync_heights(&self) -> Option<Range<u32>> {
         match &self.stage {
             Stage::Validating {
                 presync_heights, ..
@@ -92,16 +91,38 @@ impl HeaderPeer {
         ) && self.presync_heights().is_none()
     }
 
-    /// Whether nothing speaks against the peer's claim.
-    fn is_credible(&self, peer: &Peer, now: Duration) -> bool {
-        // In a presync, the peer has delivered headers, so a request must fail and not just be slow.
-        let excused_stalls = if self.presync_heights().is_some() {
-            1
-        } else {
-            0
-        };
-        peer.stalls <= excused_stalls && peer.obstacle(now).is_none()
+    pub(super) fn presync_bytes(&self) -> usize {
+        self.presync.as_ref().map_or(0, |presync| presync.bytes())
     }
+
+    pub(super) fn on_unknown_parent(&mut self) {
+        // Do not restart a presync, or every newly mined block would reset it.
+        if self.next == Next::IfBetter && self.presync.is_none() {
+            self.restart();
+        }
+    }
+
+    pub(super) const fn restart(&mut self) {
+        self.next = Next::Restart;
+    }
+
+    /// Extends the deadline of the request in flight.
+    pub(super) fn extend(&mut self, until: Duration) {
+        if let Stage::Requested(deadline) = &mut self.stage {
+            deadline.extend_to(until);
+        }
+    }
+
+    pub(super) const fn on_failed(&mut self) {
+        self.stage = Stage::Idle;
+    }
+}
+
+/// Whether nothing speaks against the peer's claim.
+fn is_credible(peer: &Peer, now: Duration) -> bool {
+    // In a presync, the peer has delivered headers, so a request must fail and not just be slow.
+    let excused_stalls = peer.headers.presync_heights().map_or(0, |_| 1);
+    peer.stalls <= excused_stalls && peer.claim.obstacle(now).is_none()
 }
 
 fn has_same_tip(one: &Peer, other: &Peer) -> bool {
@@ -113,47 +134,42 @@ fn is_near(one: &Peer, other: &Peer) -> bool {
     one.best_height.abs_diff(other.best_height) <= IBD_THRESHOLD
 }
 
+/// The peers that occupy a header download slot.
+fn senders(shared: &Shared) -> impl Iterator<Item = &Peer> {
+    shared.peers.values().filter(|it| it.headers.uses_slot())
+}
+
+/// Whether two presyncs of about the same chain run, which suffice even if one peer is slow. Only
+/// older peers count, so that new ones cannot keep the chain back.
+fn is_presynced_by_others(shared: &Shared, key: PeerKey) -> bool {
+    let presyncs = shared.peers.range(..key).filter(|(_, peer)| {
+        let is_running = peer.headers.presync_heights().is_some() && peer.stalls == 0;
+        is_running && is_credible(peer, shared.now) && is_near(peer, &shared.peers[&key])
+    });
+    presyncs.count() >= 2
+}
+
+/// Whether another peer is sending the many headers that we lack of this peer's chain. Each new
+/// block then has an unknown parent, and must not make every peer send the whole chain.
+fn is_long_download_covered(shared: &Shared, peer: &Peer) -> bool {
+    let height = peer.claim.status().best_height;
+    let delivers = |other: &Peer| other.claim.sent_work().is_some() && is_near(other, peer);
+    height.saturating_sub(shared.snapshot.best_header_height) as usize > MAX_HEADERS
+        && senders(shared).any(|it| has_same_tip(it, peer) || delivers(it))
+}
+
 #[derive(Debug, Default)]
 pub(super) struct HeaderSync {
-    /// Has the same keys as [`Shared::peers`].
-    peers: BTreeMap<PeerKey, HeaderPeer>,
     /// Headers requests for credible claims since a peer last proved a better chain. Each new tip
     /// takes one off, so that a bad link does not count for ever.
     unproven_requests: usize,
 }
 
 impl HeaderSync {
-    pub(super) fn add_peer(&mut self, key: PeerKey) {
-        self.peers.entry(key).or_default();
-    }
-
-    pub(super) fn remove_peer(&mut self, key: PeerKey) {
-        self.peers.remove(&key);
-    }
-
-    fn all<'a>(
-        &'a self,
-        shared: &'a Shared,
-    ) -> impl Iterator<Item = (PeerKey, &'a Peer, &'a HeaderPeer)> + Clone {
-        shared
-            .peers
-            .iter()
-            .map(|(key, peer)| (*key, peer, &self.peers[key]))
-    }
-
-    pub(super) fn presync_height(&self, key: PeerKey) -> Option<u32> {
-        Some(self.peers.get(&key)?.presync_heights()?.end)
-    }
-
-    pub(super) fn presync_bytes(&self) -> usize {
-        let presyncs = self.peers.values().filter_map(|it| it.presync.as_ref());
-        presyncs.map(|presync| presync.bytes()).sum()
-    }
-
-    fn believes(&self, shared: &Shared, peer: &Peer, state: &HeaderPeer) -> bool {
+    /// Whether the node waits for the headers of a peer's claim.
+    pub(super) fn believes(&self, shared: &Shared, peer: &Peer) -> bool {
         let for_fork = 4 * shared.snapshot.tip_height as usize / MAX_HEADERS;
-        state.is_credible(peer, shared.now)
-            && self.unproven_requests <= MAX_UNPROVEN_REQUESTS + for_fork
+        is_credible(peer, shared.now) && self.unproven_requests <= MAX_UNPROVEN_REQUESTS + for_fork
     }
 
     /// The best chain whose headers are arriving: from a peer that `is_trusted`, or during IBD from
@@ -164,15 +180,17 @@ impl HeaderSync {
         is_in_ibd: bool,
         is_trusted: impl Fn(PeerKey) -> bool,
     ) -> Option<BetterChain> {
-        let claims = self.all(shared).filter(|(key, peer, state)| {
+        let claims = shared.peers.iter().filter(|(key, peer)| {
             peer.claim.is_better(&shared.snapshot)
-                && (is_trusted(*key) && self.believes(shared, peer, state)
+                && (is_trusted(**key) && self.believes(shared, peer)
                     || is_in_ibd && peer.claim.sent_work().is_some())
         });
         let tip = shared.snapshot.tip_height;
-        let presyncs = claims.clone().filter_map(|(.., it)| it.presync_heights());
+        let presyncs = claims
+            .clone()
+            .filter_map(|it| it.1.headers.presync_heights());
         let fork = presyncs.map(|heights| heights.start).fold(tip, u32::min);
-        let ends = claims.map(|(_, peer, _)| peer.claim.status());
+        let ends = claims.map(|(_, peer)| peer.claim.status());
         Some(BetterChain::new(ends.max_by_key(|it| it.work)?, fork, tip))
     }
 
@@ -180,37 +198,10 @@ impl HeaderSync {
         self.unproven_requests = self.unproven_requests.saturating_sub(1);
     }
 
-    pub(super) fn on_unknown_parent(&mut self, key: PeerKey) {
-        // Do not restart a presync, or every newly mined block would reset it.
-        if self
-            .peers
-            .get(&key)
-            .is_some_and(|it| it.next == Next::IfBetter && it.presync.is_none())
-        {
-            self.restart(key);
-        }
-    }
-
-    pub(super) fn restart(&mut self, key: PeerKey) {
-        self.peers
-            .entry(key)
-            .and_modify(|it| it.next = Next::Restart);
-    }
-
-    /// Extends the deadlines of the requests to the peers that match `which`.
-    pub(super) fn extend(&mut self, until: Duration, which: impl Fn(PeerKey) -> bool) {
-        for (_, state) in self.peers.iter_mut().filter(|(key, _)| which(**key)) {
-            if let Stage::Requested(deadline) = &mut state.stage {
-                deadline.extend_to(until);
-            }
-        }
-    }
-
-    pub(super) fn check_stalls(&mut self, shared: &mut Shared) {
-        for (key, state) in &mut self.peers {
-            if let Stage::Requested(deadline) = &mut state.stage
+    pub(super) fn check_stalls(shared: &mut Shared) {
+        for (key, peer) in &mut shared.peers {
+            if let Stage::Requested(deadline) = &mut peer.headers.stage
                 && deadline.expire(shared.now)
-                && let Some(peer) = shared.peers.get_mut(key)
             {
                 peer.stalls = peer.stalls.saturating_add(1);
                 log::debug!(peer = key.0, peer.stalls, "headers request stalled");
@@ -223,7 +214,7 @@ impl HeaderSync {
         let (now, snapshot) = (shared.now, &shared.snapshot);
         let mut candidates = Vec::new();
         for (key, peer) in &mut shared.peers {
-            let state = &self.peers[key];
+            let state = &peer.headers;
             let is_idle = matches!(state.stage, Stage::Idle);
             peer.claim.expire_doubts(now, !is_idle);
             let (claim, is_forced) = (&peer.claim, state.next != Next::IfBetter);
@@ -246,54 +237,25 @@ impl HeaderSync {
         }
     }
 
-    /// The peers that occupy a header download slot.
-    fn senders<'a>(&'a self, shared: &'a Shared) -> impl Iterator<Item = &'a Peer> {
-        let senders = self.all(shared).filter(|(.., state)| state.uses_slot());
-        senders.map(|(_, peer, _)| peer)
-    }
-
-    /// Whether two presyncs of about the same chain run, which suffice even if one peer is slow.
-    /// Only older peers count, so that new ones cannot keep the chain back.
-    fn is_presynced_by_others(&self, shared: &Shared, key: PeerKey) -> bool {
-        let presyncs = self.all(shared).filter(|(other, peer, state)| {
-            let is_running = state.presync_heights().is_some() && peer.stalls == 0;
-            let is_credible = state.is_credible(peer, shared.now);
-            *other < key && is_running && is_credible && is_near(peer, &shared.peers[&key])
-        });
-        presyncs.count() >= 2
-    }
-
-    /// Whether another peer is sending the many headers that we lack of this peer's chain. Each new
-    /// block then has an unknown parent, and must not make every peer send the whole chain.
-    fn is_long_download_covered(&self, shared: &Shared, peer: &Peer) -> bool {
-        let height = peer.claim.status().best_height;
-        let delivers = |other: &Peer| other.claim.sent_work().is_some() && is_near(other, peer);
-        height.saturating_sub(shared.snapshot.best_header_height) as usize > MAX_HEADERS
-            && self
-                .senders(shared)
-                .any(|it| has_same_tip(it, peer) || delivers(it))
-    }
-
     /// Requests headers from a peer, unless enough others are sending them.
     fn request(&mut self, shared: &mut Shared, key: PeerKey) {
-        let (peer, state) = (&shared.peers[&key], &self.peers[&key]);
-        let (now, snapshot) = (shared.now, &shared.snapshot);
+        let (now, snapshot, peer) = (shared.now, &shared.snapshot, &shared.peers[&key]);
         let is_better = peer.claim.is_better(snapshot);
-        if is_better && self.is_presynced_by_others(shared, key)
-            || state.presync.is_none() && self.is_long_download_covered(shared, peer)
+        if is_better && is_presynced_by_others(shared, key)
+            || peer.headers.presync.is_none() && is_long_download_covered(shared, peer)
         {
-            let stop = |it: &mut HeaderPeer| (it.next, it.presync) = (Next::IfBetter, None);
-            self.peers.entry(key).and_modify(stop);
-            return;
+            return shared.with_peer(key, |it| {
+                (it.headers.next, it.headers.presync) = (Next::IfBetter, None)
+            });
         }
-        let (next, limit) = match (&state.presync, state.next) {
+        let (next, limit) = match (&peer.headers.presync, peer.headers.next) {
             (Some(presync), _) => (Next::After(presync.next()), usize::MAX),
             (None, Next::IfBetter) => (Next::IfBetter, MAX_HEADER_DOWNLOADS),
             (None, next) => (next, MAX_FORCED_HEADER_DOWNLOADS),
         };
         let is_duplicate =
-            next == Next::IfBetter && self.senders(shared).any(|it| has_same_tip(it, peer));
-        if is_duplicate || self.senders(shared).count() >= limit || !shared.may_request() {
+            next == Next::IfBetter && senders(shared).any(|it| has_same_tip(it, peer));
+        if is_duplicate || senders(shared).count() >= limit || !shared.may_request() {
             return;
         }
         let after = match next {
@@ -302,9 +264,9 @@ impl HeaderSync {
         };
         let locator = after.iter().chain(&snapshot.locator).copied();
         let locator = locator.take(MAX_LOCATOR).collect();
-        let is_awaited = is_better && self.believes(shared, peer, state);
+        let is_awaited = is_better && self.believes(shared, peer);
         let request = shared.request_id();
-        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
+        let Some(peer) = shared.peers.get_mut(&key) else {
             return;
         };
         if !peer.quota.try_acquire(now, REQUEST_COST) {
@@ -312,8 +274,8 @@ impl HeaderSync {
         }
         self.unproven_requests += usize::from(is_awaited);
         peer.claim.on_headers_requested(is_better);
-        state.next = Next::IfBetter;
-        state.stage = Stage::Requested(Deadline::At(now + stall_timeout(peer.stalls)));
+        peer.headers.next = Next::IfBetter;
+        peer.headers.stage = Stage::Requested(Deadline::At(now + stall_timeout(peer.stalls)));
         shared.requests.insert(request, key);
         log::debug!(
             peer = key.0,
@@ -328,23 +290,12 @@ impl HeaderSync {
         });
     }
 
-    pub(super) fn on_failed(&mut self, key: PeerKey) {
-        self.peers
-            .entry(key)
-            .and_modify(|it| it.stage = Stage::Idle);
-    }
-
-    pub(super) fn on_response(
-        &mut self,
-        shared: &mut Shared,
-        key: PeerKey,
-        headers: Vec<BlockHeader>,
-    ) {
-        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
+    pub(super) fn on_response(shared: &mut Shared, key: PeerKey, headers: Vec<BlockHeader>) {
+        let Some(peer) = shared.peers.get_mut(&key) else {
             return;
         };
-        state.stage = Stage::Idle;
-        let (now, presync) = (shared.now, state.presync.take());
+        peer.headers.stage = Stage::Idle;
+        let (now, presync) = (shared.now, peer.headers.presync.take());
         peer.quota.charge((headers.len() * HEADER_BYTES) as u64);
         let last = headers.last().map(BlockHeader::hash);
         if let Some(tip) = peer.claim.invalid_tip()
@@ -369,7 +320,7 @@ impl HeaderSync {
             peer.back_off(now);
             return shared.penalize(key, SyncMisbehavior::DiscontinuousHeaders);
         }
-        state.stage = Stage::Validating {
+        peer.headers.stage = Stage::Validating {
             last,
             is_full: headers.len() >= MAX_HEADERS,
             presync_heights: presync.as_ref().map(|it| it.heights()),
@@ -397,20 +348,19 @@ impl HeaderSync {
     }
 
     pub(super) fn on_validated(
-        &mut self,
         shared: &mut Shared,
         key: PeerKey,
         result: HeadersValidationResult,
         presync: Option<Box<HeadersPresync>>,
     ) {
-        let Some((peer, state)) = shared.peers.get_mut(&key).zip(self.peers.get_mut(&key)) else {
+        let Some(peer) = shared.peers.get_mut(&key) else {
             return;
         };
         let Stage::Validating {
             last,
             is_full,
             presync_heights,
-        } = std::mem::take(&mut state.stage)
+        } = std::mem::take(&mut peer.headers.stage)
         else {
             return;
         };
@@ -420,7 +370,7 @@ impl HeaderSync {
                 peer.stalls = 0;
                 peer.claim.on_valid_headers(presync.is_none());
                 if presync.is_none() {
-                    state.unconnected = 0;
+                    peer.headers.unconnected = 0;
                 }
                 // A presync continues only while the claim is better, and only up to its height.
                 let goes_on = presync.as_ref().map_or(is_full, |presync| {
@@ -430,8 +380,8 @@ impl HeaderSync {
                 });
                 let was_long = presync_heights.is_some();
                 if goes_on {
-                    state.next = Next::After(presync.as_ref().map_or(last, |it| it.next()));
-                    state.presync = presync;
+                    peer.headers.next = Next::After(presync.as_ref().map_or(last, |it| it.next()));
+                    peer.headers.presync = presync;
                 } else if peer
                     .claim
                     .settle(now, snapshot, presync.as_deref(), was_long)
@@ -441,12 +391,12 @@ impl HeaderSync {
                 return;
             }
             HeadersValidationResult::Unconnected => {
-                state.unconnected += 1;
-                if state.unconnected < MAX_UNCONNECTED {
-                    state.next = Next::Restart;
+                peer.headers.unconnected += 1;
+                if peer.headers.unconnected < MAX_UNCONNECTED {
+                    peer.headers.next = Next::Restart;
                     return;
                 }
-                state.unconnected = 0;
+                peer.headers.unconnected = 0;
                 (SyncMisbehavior::UnconnectedHeaders, None)
             }
             HeadersValidationResult::Invalid => (

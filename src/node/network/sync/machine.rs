@@ -70,28 +70,27 @@ impl Sync {
         match event {
             SyncEvent::PeerStatus { peer: key, status } => {
                 let peer = shared.peers.entry(key).or_insert_with(|| Peer::new(status));
-                self.blocks.on_status(key, peer.claim.update(status));
-                self.headers.add_peer(key);
+                if peer.claim.update(status) {
+                    peer.blocks.on_new_tip();
+                }
             }
             SyncEvent::PeerHas { peer, status } => {
-                shared
-                    .peers
-                    .entry(peer)
-                    .and_modify(|it| it.claim.prove(status));
+                shared.with_peer(peer, |it| it.claim.prove(status))
             }
             SyncEvent::PeerGone { peer } => {
                 shared.peers.remove(&peer);
                 shared.requests.retain(|_, key| *key != peer);
-                self.headers.remove_peer(peer);
                 self.blocks.remove_peer(peer);
             }
             SyncEvent::Snapshot(snapshot) => self.on_snapshot(snapshot),
-            SyncEvent::UnknownParent { peer } => self.headers.on_unknown_parent(peer),
+            SyncEvent::UnknownParent { peer } => {
+                shared.with_peer(peer, |it| it.headers.on_unknown_parent())
+            }
             SyncEvent::HeadersReceived { request, headers } => {
                 if !self.blocks.has_request(request)
                     && let Some(peer) = shared.requests.remove(&request)
                 {
-                    self.headers.on_response(shared, peer, headers);
+                    HeaderSync::on_response(shared, peer, headers);
                 }
             }
             SyncEvent::BlocksReceived { request, response } => {
@@ -110,13 +109,12 @@ impl Sync {
                     self.headers.on_stored(peer, chain, known);
                 }
                 self.on_snapshot(snapshot);
-                self.headers
-                    .on_validated(&mut self.shared, peer, result, presync);
+                HeaderSync::on_validated(&mut self.shared, peer, result, presync);
             }
             SyncEvent::BlocksValidated { results, snapshot } => {
                 // Apply the results first, so that the snapshot decides what is still missing.
                 for peer in self.blocks.on_validated(shared, &results) {
-                    self.headers.restart(peer);
+                    shared.with_peer(peer, |it| it.headers.restart());
                 }
                 self.on_snapshot(snapshot);
             }
@@ -127,7 +125,7 @@ impl Sync {
     /// Handles stalls and expired backoffs, and returns the actions to perform.
     pub(crate) fn on_tick(&mut self, now: Duration) -> Vec<SyncAction> {
         self.shared.now = now;
-        self.headers.check_stalls(&mut self.shared);
+        HeaderSync::check_stalls(&mut self.shared);
         self.blocks.check_stalls(&mut self.shared);
         self.drive()
     }
@@ -172,9 +170,9 @@ impl Sync {
         if self.blocks.has_request(request) {
             self.blocks.on_failed(shared, request, failure);
         } else {
-            self.headers.on_failed(key);
+            shared.with_peer(key, |it| it.headers.on_failed());
         }
-        shared.peers.entry(key).and_modify(|it| it.back_off(now));
+        shared.with_peer(key, |it| it.back_off(now));
         match failure {
             RequestFailure::Timeout => shared.penalize(key, SyncMisbehavior::Silent),
             RequestFailure::Malformed => shared.penalize(key, SyncMisbehavior::Malformed),
@@ -184,10 +182,11 @@ impl Sync {
 
     /// Extends the deadline of a request whose response is arriving.
     pub(crate) fn on_progress(&mut self, now: Duration, request: RequestId, progress: Progress) {
+        let shared = &mut self.shared;
         if self.blocks.has_request(request) {
-            self.blocks.on_progress(now, request, progress);
-        } else if let Some(peer) = self.shared.requests.get(&request) {
-            self.headers.extend(progress.until, |key| key == *peer);
+            self.blocks.on_progress(shared, now, request, progress);
+        } else if let Some(&key) = shared.requests.get(&request) {
+            shared.with_peer(key, |it| it.headers.extend(progress.until));
         }
     }
 
@@ -197,7 +196,8 @@ impl Sync {
         self.blocks.excuse_requests(&mut self.shared, now, is_busy);
         // Only a download of blocks excuses slow headers, or they would excuse each other.
         if is_busy && !self.blocks.downloads.is_empty() {
-            self.headers.extend(now + STALL_TIMEOUT, |_| true);
+            let peers = self.shared.peers.values_mut();
+            peers.for_each(|it| it.headers.extend(now + STALL_TIMEOUT));
         }
     }
 
@@ -298,12 +298,13 @@ impl Sync {
 
     /// Returns the sizes of the internal collections.
     pub fn sizes(&self) -> Sizes {
+        let peers = self.shared.peers.values();
         Sizes {
             peers: self.shared.peers.len(),
             requests: self.shared.requests.len(),
             wanted: self.blocks.downloads.len(),
             held_bytes: self.blocks.downloads.held_bytes(),
-            weighing_bytes: self.headers.presync_bytes(),
+            weighing_bytes: peers.map(|it| it.headers.presync_bytes()).sum(),
         }
     }
 
@@ -328,6 +329,6 @@ impl Sync {
 
     /// The height that the presync of a peer's headers has reached, while it runs.
     pub(crate) fn presync_height(&self, key: PeerKey) -> Option<u32> {
-        self.headers.presync_height(key)
+        Some(self.shared.peers.get(&key)?.headers.presync_heights()?.end)
     }
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use quarry_core::util::TokenBucket;
 
+use super::blocks::BlockPeer;
 use super::claim::{Claim, Obstacle};
+use super::headers::HeaderPeer;
 use super::timeouts::stall_timeout;
 use super::types::{ChainSnapshot, PeerKey, PeerStatus, RequestId, SyncAction, SyncMisbehavior};
 use crate::network::limits::chain_quota;
@@ -15,7 +17,6 @@ const MAX_REQUESTS: usize = 512;
 /// Consecutive stalls and failures after which a peer counts as not delivering.
 const MAX_STALLS: u32 = 3;
 
-/// The state of a peer that affects requests of both kinds.
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) claim: Claim,
@@ -25,6 +26,8 @@ pub(super) struct Peer {
     pub(super) paused_until: Duration,
     /// Limits our downloads to 80% of the peer's serving quota.
     pub(super) quota: TokenBucket,
+    pub(super) headers: HeaderPeer,
+    pub(super) blocks: BlockPeer,
 }
 
 impl Peer {
@@ -34,6 +37,8 @@ impl Peer {
             stalls: 0,
             paused_until: Duration::ZERO,
             quota: chain_quota().with_margin(),
+            headers: HeaderPeer::default(),
+            blocks: BlockPeer::new(),
         }
     }
 
@@ -66,6 +71,11 @@ pub(super) struct Shared {
 }
 
 impl Shared {
+    /// Changes a peer's state, unless the peer is gone.
+    pub(super) fn with_peer(&mut self, key: PeerKey, change: impl FnOnce(&mut Peer)) {
+        self.peers.entry(key).and_modify(change);
+    }
+
     pub(super) fn may_request(&self) -> bool {
         self.requests.len() < MAX_REQUESTS
     }
