@@ -1,6 +1,8 @@
 //! Each condition appears in the same words wherever the list is shown, and ends.
 
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 
 use quarry::consensus::{ChainSpec, Retarget};
 use serde_json::{Value, json};
@@ -107,7 +109,13 @@ impl Watched {
             assert!(has(&text), "{name}: {text}");
         }
         let send = self.send.as_ref().map(|_| "send");
-        for file in ["terminal.log", "log"].into_iter().chain(send) {
+        // The status line has every cause, but the terminal omits a remedy that says nothing new.
+        let is_evident = name == "behind" || name == "alone" && !remedy.contains("run: ");
+        wait_until(&format!("{name} is on the terminal"), || {
+            let text = self.read("terminal.log");
+            has(&text) || is_evident && words(&text).contains(cause)
+        });
+        for file in ["log"].into_iter().chain(send) {
             wait_until(&format!("{name} is in {file}"), || has(&self.read(file)));
         }
         remedy
@@ -162,7 +170,13 @@ fn alone_wrong_clock_and_invalid_chain() {
     });
 
     node.run("rpc setnetworkactive false");
-    node.follow(&node.shows("alone", "networking is disabled"));
+    let remedy = node.shows("alone", "networking is disabled");
+    assert_eq!(
+        node.node()["warnings"],
+        json!([]),
+        "the user has chosen this"
+    );
+    node.follow(&remedy);
     node.ends("alone");
 
     node.run("rpc setmocktime 1700000000");
@@ -179,7 +193,8 @@ fn alone_wrong_clock_and_invalid_chain() {
     // A peer that leaves is no warning, unless the node was told to stay connected to it.
     node.run(&format!("peers remove {}", address(&peer)));
     drop(peer);
-    node.shows("alone", "no peers are connected");
+    let remedy = node.shows("alone", "no peers are connected");
+    assert!(!words(&node.read("terminal.log")).contains(&remedy));
     assert_eq!(node.node()["warnings"], json!([]));
 }
 
@@ -201,7 +216,12 @@ fn behind_deep_reorg_and_undelivered_chain() {
     let chain = node.datadir.json(&["rpc", "getblockchaininfo"]);
     assert!(chain["verificationprogress"].as_f64() < Some(1.0));
     let remedy = node.shows("deep_reorg", "is replacing 8 blocks");
-    assert!(remedy.starts_with("no action is needed"), "{remedy}");
+    assert!(!remedy.contains("key"), "{remedy}");
+    assert!(
+        !node
+            .read("terminal.log")
+            .contains("resume when the download ends")
+    );
     run(&other, "rpc setlinks []");
     node.ends("behind");
     node.ends("deep_reorg");
@@ -238,7 +258,7 @@ fn slow_blocks() {
     fs::write(datadir.file("network.toml"), spec.to_toml()).unwrap();
     run(&datadir, "mine 3");
     let node = Watched::start(datadir, "--no-mdns").with_send();
-    node.shows("slow_blocks", "miners have left");
+    node.shows("slow_blocks", "blocks are slow");
     assert_eq!(node.node()["warnings"], json!([]));
     node.run("mine 1");
     node.ends("slow_blocks");
@@ -312,6 +332,92 @@ fn duplicate_peer_id() {
     node.shows("duplicate_peer_id", "the same peer ID");
     drop((first, second));
     node.ends("duplicate_peer_id");
+}
+
+#[test]
+fn private_node_that_is_alone_gets_no_advice_about_its_key() {
+    let datadir = regtest(1);
+    let key = run(&datadir, "network-key new");
+    let key = key.lines().next().unwrap();
+    let node = datadir.up(&["--network-key-file", key]);
+    run(&datadir, "stop");
+    drop(node);
+    let node = Watched::start(datadir, "");
+    wait_until("the node has looked for peers", || {
+        let sync = node.datadir.json(&["rpc", "getblockchaininfo"])["sync"].take();
+        sync["connecting"] == false && node.node()["why_no_peers"].is_string()
+    });
+    assert_eq!(node.node()["conditions"], json!([]));
+}
+
+#[test]
+#[ignore = "waits for 60 changes of a condition"]
+fn frequent_condition_hides_no_other_in_the_log_long_variant() {
+    let node = Watched::start(regtest(1), "");
+    for _ in 0..31 {
+        for active in [false, true] {
+            node.run(&format!("rpc setnetworkactive {active}"));
+            wait_until("it has changed", || node.find("alone").is_none() == active);
+        }
+    }
+    node.run("rpc setmocktime 1700000000");
+    node.shows("wrong_clock", "the clock is behind the chain tip");
+    let log = node.read("log");
+    assert!(
+        log.contains("about one condition") && !log.contains("misbehaving"),
+        "{log}"
+    );
+}
+
+#[test]
+fn link_to_an_absent_disk_is_named_by_every_command() {
+    let datadir = regtest(0);
+    std::os::unix::fs::symlink("/absent/disk", datadir.file("regtest")).unwrap();
+    for command in ["up", "status", "get-balance"] {
+        datadir
+            .run(&[command])
+            .fails(1, &["is a broken link to /absent/disk"]);
+    }
+    let doctor = datadir.run(&["doctor"]);
+    assert!(
+        doctor.status == 1 && doctor.stdout.contains("is a broken link to /absent/disk"),
+        "{doctor:?}"
+    );
+}
+
+#[test]
+fn log_has_rejected_miners_the_steps_of_sync_and_the_end_of_regtest_rewards() {
+    let other = regtest(3);
+    let peer = other.up(&[]);
+    let flags = "--stratum-listen 127.0.0.1:0 --log-level info,quarry::network::sync=debug";
+    let node = Watched::start(regtest(0), &format!("--peer {} {flags}", address(&peer)));
+    let info = node.datadir.json(&["rpc", "getstratuminfo"]);
+    let login =
+        json!({"id": 1, "method": "mining.authorize", "params": [format!("{NOBODY}x"), ""]});
+    for _ in 0..70 {
+        let mut miner = TcpStream::connect(info["listening"].as_str().unwrap()).unwrap();
+        writeln!(miner, "{login}").unwrap();
+        miner.read_exact(&mut [0]).unwrap();
+    }
+    for text in [
+        "requesting headers",
+        "requesting blocks",
+        "about rejected Stratum miners",
+    ] {
+        wait_until(text, || node.read("log").contains(text));
+    }
+    assert_eq!(
+        node.read("log").matches("rejected a Stratum miner").count(),
+        60
+    );
+
+    let miner = regtest(0);
+    let started = run(
+        &miner,
+        &format!("up --detach {PORTS} --mining-address {NOBODY}"),
+    );
+    run(&miner, "stop");
+    assert!(started.contains("reward can fall to 0"), "{started}");
 }
 
 #[test]

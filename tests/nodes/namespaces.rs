@@ -268,7 +268,7 @@ fn status_names_a_lan_node_behind_a_firewall() {
     });
     eventually(60, "the cause is shown", || {
         let status = nodes[0].ok(&["status"]);
-        status.contains("mDNS has found a node at 10.77.0.") && status.contains("firewall")
+        status.contains("mDNS has found a node at 10.77.0.") && status.contains("cannot be reached")
     });
 }
 

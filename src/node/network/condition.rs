@@ -5,7 +5,7 @@ use std::fmt::{self, Display};
 use std::path::PathBuf;
 
 use itertools::Itertools;
-use quarry_core::consensus::{Retarget, required_bits};
+use quarry_core::consensus::Retarget;
 use quarry_core::util::format::duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,9 @@ const RECENT_BLOCKS: usize = 7;
 /// rate, either happens about once in 5,000 blocks.
 const SLOW_MEDIAN: u64 = 3;
 const SLOW_TIP: u64 = 9;
+
+pub(super) const UNDELIVERED_REMEDY: &str =
+    "the node goes on without that chain until a peer delivers it";
 
 /// Something that keeps a node from working as usual.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -39,7 +42,14 @@ pub struct Condition {
     pub(super) is_ordinary: bool,
 }
 
+#[allow(missing_docs, reason = "the manual describes the conditions")]
 impl Condition {
+    pub const ALONE: &str = "alone";
+    pub const BEHIND: &str = "behind";
+    pub const SLOW_BLOCKS: &str = "slow_blocks";
+    pub(crate) const LOW_DISK_SPACE: &str = "low_disk_space";
+    pub(super) const UNDELIVERED: &str = "undelivered_chain";
+
     /// Creates a condition that is also a warning.
     pub fn new(name: &str, cause: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self {
@@ -75,32 +85,32 @@ impl Condition {
             SyncStage::Synced => return None,
             SyncStage::BelowMinimumWork => {
                 let cause = "the chain has less work than --minimum-chain-work";
-                let remedy = "wait for a peer with that much work, or restart without that setting";
-                return Some(Self::new("behind", cause, remedy).ordinary());
+                let remedy = "wait for a peer with that much work";
+                return Some(Self::new(Self::BEHIND, cause, remedy).ordinary());
             }
-            SyncStage::Stalled => "no peer has the other blocks, so connect one that has them",
+            SyncStage::Stalled => "connect a peer that has the other blocks",
             _ => "wait; mining and payments resume when the download ends",
         };
         let cause = match height < target {
             true => format!("the chain is downloaded only up to block {height} of {target}"),
             false => "a chain with more work is not downloaded yet".to_owned(),
         };
-        Some(Self::new("behind", cause, remedy).ordinary())
+        Some(Self::new(Self::BEHIND, cause, remedy).ordinary())
     }
 
     /// The condition of a node that goes on without a better chain.
     pub fn undelivered(sync: SyncProgress) -> Option<Self> {
         let cause = "a chain with more work exists, which no peer delivers";
-        let remedy = "start the node that has it, or add other peers";
+        let remedy = UNDELIVERED_REMEDY;
         let is_undelivered = sync.undelivered;
-        is_undelivered.then(|| Self::new("undelivered_chain", cause, remedy).ordinary())
+        is_undelivered.then(|| Self::new(Self::UNDELIVERED, cause, remedy).ordinary())
     }
 
     /// The condition of a network with too little hash rate. The tip counts as at most `uptime`
     /// old, because it is old after every night without a node.
     pub(super) fn slow_blocks(chain: &ChainReader, now: u64, uptime: u64) -> Option<Self> {
         let spec = chain.spec();
-        let Retarget::Exponential { stall_after, .. } = spec.retarget else {
+        let Retarget::Exponential { .. } = spec.retarget else {
             return None;
         };
         let (headers, spacing) = (chain.recent_headers(RECENT_BLOCKS + 1), spec.target_spacing);
@@ -112,21 +122,9 @@ impl Condition {
         let time = median.filter(|it| *it > SLOW_MEDIAN * u64::from(spacing));
         let (time, spacing) = (time.max(is_late.then_some(age))?, spacing.into());
         let (time, spacing) = (duration(time), duration(spacing));
-        let cause = format!(
-            "blocks are slow ({time} instead of {spacing}): miners have left or are too few"
-        );
-        let next = required_bits(spec, &chain.parent_context(), now.try_into().ok()?);
-        let remedy = match next.bits == spec.pow_limit {
-            true => {
-                "start a miner, or raise its hash rate; the difficulty is at its minimum".into()
-            }
-            false => format!(
-                "wait, with a miner running; the difficulty falls with each slow block, and \
-                 quickly after {} without one",
-                duration(stall_after.into())
-            ),
-        };
-        Some(Self::new("slow_blocks", cause, remedy).ordinary())
+        let cause = format!("blocks are slow ({time} instead of {spacing})");
+        let remedy = "the difficulty falls with each slow block, down to its minimum";
+        Some(Self::new(Self::SLOW_BLOCKS, cause, remedy).ordinary())
     }
 
     /// Returns the free bytes of the fullest disk among those of `dirs`, and its condition.
@@ -136,7 +134,7 @@ impl Condition {
         let (mib, dir) = (free >> 20, dir.display());
         let cause = format!("only {mib} MiB of disk space is free for {dir}");
         let remedy = "free some space, because the node stops when the disk is full";
-        let low = Self::new("low_disk_space", cause, remedy);
+        let low = Self::new(Self::LOW_DISK_SPACE, cause, remedy);
         Some((free, (free < LITTLE_SPACE).then_some(low)))
     }
 }

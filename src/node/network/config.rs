@@ -19,8 +19,8 @@ pub struct Installation {
     pub up_command: Option<String>,
     /// The directories in which the node stores its data.
     pub directories: Vec<PathBuf>,
-    /// The settings from earlier starts that are in effect. They can explain a lack of peers.
-    pub remembered: Vec<Condition>,
+    /// A setting from an earlier start that can explain a lack of peers.
+    pub remembered: Option<Condition>,
 }
 
 /// Settings of [`start`](super::start).

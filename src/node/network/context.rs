@@ -12,7 +12,7 @@ use quarry_core::util::{LogLimiter, millis};
 use tokio::task::JoinSet;
 
 use super::behaviour::Behaviour;
-use super::limits::UNTRUSTED_LOG_LINES;
+use super::limits::MISBEHAVIOR_LOG;
 use super::peers::{Misbehavior, Peer, PeerTable, Rejection};
 use super::relay::compact::ReconstructionId;
 use super::relay::gossip::Topics;
@@ -116,7 +116,7 @@ pub(crate) struct Context {
     pub(crate) lan_failure: Option<(PeerId, String)>,
     pub(crate) startup: Option<Startup>,
     /// Limits the log lines that any remote peer can trigger.
-    log_limiter: LogLimiter,
+    log_limiters: HashMap<String, LogLimiter>,
     clock: Clock,
     /// Outbound requests in flight. Each behaviour numbers its own.
     outgoing: HashMap<(Protocol, Version, OutboundRequestId), OpenRequest>,
@@ -149,7 +149,7 @@ impl Context {
             last_failure: None,
             lan_failure: None,
             startup: None,
-            log_limiter: LogLimiter::new("misbehaving and incompatible peers", UNTRUSTED_LOG_LINES),
+            log_limiters: HashMap::new(),
             clock: Clock::start(),
             outgoing: HashMap::new(),
             effects: VecDeque::new(),
@@ -186,9 +186,16 @@ impl Context {
         gossip.mesh_peers(&topic).chain(allowed).copied().collect()
     }
 
-    /// Whether the rate limit allows another log line that a remote peer has triggered.
+    /// Whether the rate limit allows another log line about a misbehaving peer.
     pub(crate) fn may_log(&mut self) -> bool {
-        self.log_limiter.allows(millis(self.clock.now()))
+        self.may_log_about("", MISBEHAVIOR_LOG)
+    }
+
+    /// The same for another subject, of which each `name` has a quota of its own.
+    pub(crate) fn may_log_about(&mut self, name: &str, quota: (&'static str, u32)) -> bool {
+        let limiter = self.log_limiters.entry([quota.0, name].concat());
+        let limiter = limiter.or_insert_with(|| LogLimiter::new(quota.0, quota.1));
+        limiter.allows(millis(self.clock.now()))
     }
 
     pub(crate) fn emit(&mut self, effect: Effect) {

@@ -124,8 +124,10 @@ impl NetworkHandle {
     pub(crate) fn conditions(&self, chain: &ChainReader) -> Vec<Condition> {
         // These two must agree with the progress that stands beside them.
         let (sync, mut list) = (self.sync_progress(chain), self.diagnosis().conditions);
-        list.retain(|it| !it.is_ordinary || !["behind", "undelivered_chain"].contains(&&*it.name));
-        list.extend(Condition::behind(sync).or(Condition::undelivered(sync)));
+        let names = [Condition::BEHIND, Condition::UNDELIVERED];
+        list.retain(|it| !it.is_ordinary || !names.contains(&&*it.name));
+        let current = Condition::behind(sync).or(Condition::undelivered(sync));
+        list.extend(current.filter(|it| !it.is_in(&list)));
         list
     }
 

@@ -113,11 +113,13 @@ pub(super) const MAX_BLOCK_VALIDATIONS: usize = 128;
 pub(super) const MAX_TRANSACTION_BYTES: usize = 8 << 20;
 /// Minimum bytes charged per batch, because each batch occupies a task.
 pub(super) const MIN_BATCH_COST: usize = 4 << 10;
-/// Log lines per hour about misbehaving or incompatible peers. Without a limit, an attacker cycling
-/// through peer IDs could fill the disk.
-pub(super) const UNTRUSTED_LOG_LINES: u32 = 60;
-/// Log lines per hour about incompatible manual peers, which are redialed indefinitely.
-pub(super) const MANUAL_PEER_LOG_LINES: u32 = 6;
+/// The subjects of the log lines that peers can cause, each with its lines per hour. Without a
+/// limit, an attacker cycling through peer IDs could fill the disk.
+pub(super) const MISBEHAVIOR_LOG: (&str, u32) = ("misbehaving peers", 60);
+pub(super) const INCOMPATIBLE_LOG: (&str, u32) = ("incompatible peers", 10);
+pub(super) const MANUAL_PEER_LOG: (&str, u32) = ("incompatible manual peers", 6);
+pub(super) const ADDRESS_LOG: (&str, u32) = ("external addresses", 10);
+pub(super) const CONDITION_LOG: (&str, u32) = ("one condition", 60);
 /// Capacity of the command channel from handles to the network task.
 pub(super) const COMMAND_BUFFER: usize = 32;
 /// Block download window: two full requests to each of four peers. Sync also limits the window in

@@ -49,9 +49,9 @@ pub(super) struct Summary {
     /// Whether nodes on the LAN can find this one.
     #[serde(skip)]
     has_mdns: bool,
-    /// How to reach an explorer that listens only inside a container.
+    /// Notes for the user, such as how to reach an explorer inside a container.
     #[serde(skip)]
-    container_note: Option<String>,
+    notes: Vec<String>,
     /// The address in the invitation.
     #[serde(skip)]
     address: String,
@@ -88,6 +88,13 @@ impl Summary {
         };
         let commands = ["status", wallet, "rpc help", "rpc getblockchaininfo"];
         let spec = &config.spec;
+        let mut notes: Vec<_> = published::explorer_note(endpoints.explorer)
+            .into_iter()
+            .collect();
+        if config.mine_to.is_some() && config.hash_rate.is_none() && super::is_on_regtest(context) {
+            notes
+                .push("without --hash-rate, regtest's reward can fall to 0 within a minute".into());
+        }
         Self {
             version: env!("CARGO_PKG_VERSION"),
             pid: std::process::id(),
@@ -114,7 +121,7 @@ impl Summary {
             invitation: None,
             is_restricted: context.settings.allow_peer.is_some(),
             has_mdns: config.mdns && !endpoints.p2p.ip().is_loopback(),
-            container_note: published::explorer_note(endpoints.explorer),
+            notes,
             address: String::new(),
             has_upnp_failed: false,
             network_key: config
@@ -145,7 +152,7 @@ impl Summary {
         for note in &self.stepped_over {
             tracing::warn!("{note}");
         }
-        if let Some(note) = &self.container_note {
+        for note in &self.notes {
             tracing::info!("{note}");
         }
         tracing::info!(
@@ -211,7 +218,7 @@ impl Summary {
         let rows = rows.into_iter().chain(stratum);
         let mut lines = vec![format!("Quarry {}", self.version), String::new()];
         lines.extend(rows.map(|(name, value)| format!("  {name:<12} {value}")));
-        let notes = self.stepped_over.iter().chain(&self.container_note);
+        let notes = self.stepped_over.iter().chain(&self.notes);
         lines.extend(notes.map(|note| format!("  note: {note}")));
         lines.extend(self.mocktime.map(|time| {
             format!("  note: the chain is dated in the future, so the mock time is set to {time}")

@@ -63,28 +63,26 @@ pub(in crate::cli::commands) fn join(
     Ok(spec)
 }
 
-/// Adds the remembered settings to `settings`. Also describes each of them that is in effect.
+/// Adds the remembered settings to `settings`. Also returns a condition if they turn mDNS off, which
+/// the user has not chosen.
 pub(super) fn with_remembered(
     mut settings: NodeSettings,
     network: &NetworkDir,
-) -> CliResult<(NodeSettings, Vec<Condition>)> {
+) -> CliResult<(NodeSettings, Option<Condition>)> {
     let (joined, file) = (remembered(network)?, network.path().join(JOINED_FILE));
-    let (file, mut effects) = (file.display(), Vec::new());
-    let mut describe = |cause: String, purpose: &str, lines: &str| {
-        let remedy = format!("{purpose}, delete {lines} in {file}, and restart the node");
-        effects.push(Condition::new("remembered_setting", cause, remedy));
-    };
-    let peers = settings.peer.get_or_insert_default();
-    let inviters = joined.peer.unwrap_or_default();
+    let (file, inviters) = (file.display(), joined.peer.unwrap_or_default());
     let hides_lan = joined.no_mdns == Some(true) || inviters.iter().any(|it| is_container(it));
-    if hides_lan && settings.no_mdns.is_none() {
-        let cause = "mDNS is off, because this node has joined a container".to_owned();
-        describe(cause, "to find LAN nodes", "the lines `peer` and `no-mdns`");
-    }
+    let condition = (hides_lan && settings.no_mdns.is_none()).then(|| {
+        let cause = "mDNS is off, because this node has joined a container";
+        let remedy = format!(
+            "to find LAN nodes, delete the lines `peer` and `no-mdns` in {file}, and restart the \
+             node"
+        );
+        Condition::new("remembered_setting", cause, remedy)
+    });
+    let peers = settings.peer.get_or_insert_default();
     for peer in inviters {
         if !peers.contains(&peer) {
-            let cause = format!("this node dials {peer}, through which it has joined");
-            describe(cause, "if that node is gone for good", "the line `peer`");
             peers.push(peer);
         }
     }
@@ -102,15 +100,9 @@ pub(super) fn with_remembered(
              network public, delete that line)"
         ))?;
         tracing::info!(%file, "the network is private until its key is removed from this file");
-        let cause = format!("only nodes with the key {} can connect", key.display());
-        describe(
-            cause,
-            "to make the network public",
-            "the line `network-key-file`",
-        );
         settings.network_key_file = Some(key);
     }
-    Ok((settings, effects))
+    Ok((settings, condition))
 }
 
 /// Whether a peer is in a Compose network that this machine hosts. mDNS is then off by default, or the

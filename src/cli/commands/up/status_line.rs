@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
 use quarry_node::miner::StratumInfo;
+use quarry_node::network::Condition;
 use quarry_node::node::{NodeStatus, NodeView};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
@@ -25,23 +26,28 @@ pub(super) async fn run(
     stop: &CancellationToken,
 ) {
     let (mut sync_line, mut conditions) = (SyncLine::default(), Vec::new());
-    let started = Instant::now();
+    let (started, mut has_had_peer) = (Instant::now(), false);
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while stop.run_until_cancelled(ticks.tick()).await.is_some() {
         let (mut status, width, mut text) = (view.status().await, screen::width(), String::new());
         let before = std::mem::replace(&mut conditions, view.conditions());
+        let sync = view.sync_progress();
+        has_had_peer |= status.network.peers > 0;
         for condition in &conditions {
-            if !condition.is_in(&before) {
+            // The feed has said that the last peer left, and a download has its own line.
+            let is_evident =
+                condition.name == Condition::ALONE && has_had_peer && status.network.active
+                    || condition.name == Condition::BEHIND && sync.is_syncing();
+            if !is_evident && !condition.is_in(&before) {
                 screen.line(&condition.lines());
             }
             text += &format!("{}: {}\n", condition.name, condition.cause);
-            if condition.name == "slow_blocks" {
+            if condition.name == Condition::SLOW_BLOCKS {
                 // The difficulty is about to fall, which the estimate ignores.
                 status.miner.expected_time = None;
             }
         }
-        let sync = view.sync_progress();
         if sync.is_syncing() {
             text += &(sync_line.render(sync, started.elapsed(), width) + "\n");
         }

@@ -19,6 +19,7 @@ use crate::explorer::format::{difficulty, utc};
 use crate::explorer::regtest;
 use crate::explorer::site::Site;
 use crate::http;
+use crate::network::Condition;
 
 /// Number of recent blocks listed.
 const RECENT: u32 = 15;
@@ -41,7 +42,8 @@ pub(super) async fn home(
             h1.visually-hidden { "Overview" }
             @for it in site.config.network.iter().flat_map(|it| it.conditions(reader)) {
                 // The others can quote an address or a path.
-                @let is_shown = is_local || ["behind", "slow_blocks"].contains(&&*it.name);
+                @let public = [Condition::BEHIND, Condition::SLOW_BLOCKS];
+                @let is_shown = is_local || public.contains(&&*it.name);
                 p.notice { (it.name) ": " @if is_shown { (it) } @else { "see `quarry status`" } }
             }
             (tiles(site, &tip))

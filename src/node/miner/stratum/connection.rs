@@ -1,6 +1,7 @@
 //! Socket I/O for one Stratum connection: feeds lines to its session and writes the responses.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,7 +60,7 @@ impl<R: AsyncRead + Unpin> Lines<R> {
 
 /// Serves one connection until it closes. Passes each block that the miner finds to `submit`.
 pub async fn run<F: Future<Output = ()>>(
-    stream: TcpStream,
+    (stream, from): (TcpStream, IpAddr),
     context: Arc<ServerContext>,
     mut work: watch::Receiver<Option<Arc<Work>>>,
     slot: Arc<Slot>,
@@ -71,7 +72,7 @@ pub async fn run<F: Future<Output = ()>>(
     let mut counted = Counted::new(Arc::clone(&context.stats), context.session(latest));
     let reason = tokio::select! {
         () = slot.close.cancelled() => "evicted, or the node is shutting down",
-        reason = event_loop(stream, &context, &mut counted.session, &mut work, &slot, submit) => reason,
+        reason = event_loop((stream, from), &context, &mut counted.session, &mut work, &slot, submit) => reason,
     };
     log::debug!(reason, "Stratum connection closed");
 }
@@ -97,7 +98,7 @@ impl Drop for Counted {
 
 /// Runs the connection's event loop and returns the reason for closing.
 async fn event_loop<F: Future<Output = ()>>(
-    stream: TcpStream,
+    (stream, from): (TcpStream, IpAddr),
     context: &ServerContext,
     session: &mut Session,
     work: &mut watch::Receiver<Option<Arc<Work>>>,
@@ -136,7 +137,10 @@ async fn event_loop<F: Future<Output = ()>>(
                     output
                 }
                 Ok(None) => return "the miner disconnected",
-                Err(error) if error.kind() == io::ErrorKind::InvalidData => return "line too long",
+                Err(error) if error.kind() == io::ErrorKind::InvalidData => SessionOutput {
+                    close: Some("line too long"),
+                    ..SessionOutput::default()
+                },
                 Err(_) => return "I/O error",
             },
         };
@@ -148,7 +152,11 @@ async fn event_loop<F: Future<Output = ()>>(
             event,
             lines: responses,
             close,
+            login_error,
         } = output;
+        if let Some(reason) = login_error.as_deref().or(close) {
+            context.log_rejection(from, reason);
+        }
         if let Some((name, event)) = event {
             context.stats.record(&name, event, context.now());
         }

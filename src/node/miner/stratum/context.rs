@@ -1,10 +1,12 @@
 //! [`ServerContext`], from which each connection gets its session and the time.
 
-use std::sync::Arc;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use quarry_core::consensus::ChainSpec;
+use quarry_core::util::{LogLimiter, log, millis, sync::lock};
 
 use super::jobs::{EXTRA_NONCE1_LEN, Work};
 use super::payout::Payouts;
@@ -20,6 +22,7 @@ pub(super) struct ServerContext {
     pub(super) payouts: Payouts,
     pub(super) next_extra_nonce: AtomicU32,
     pub(super) stats: Arc<Stats>,
+    pub(super) rejections: Mutex<LogLimiter>,
 }
 
 impl ServerContext {
@@ -27,6 +30,13 @@ impl ServerContext {
         Now {
             unix: (self.clock)(),
             uptime: self.started.elapsed(),
+        }
+    }
+
+    /// Logs why a miner is rejected, because common miners do not show that.
+    pub(super) fn log_rejection(&self, from: IpAddr, reason: &str) {
+        if lock(&self.rejections).allows(millis(self.started.elapsed())) {
+            log::warn!(%from, reason, "rejected a Stratum miner");
         }
     }
 

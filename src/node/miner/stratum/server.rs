@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::BlockHash;
-use quarry_core::util::log;
 use quarry_core::util::sync::lock;
+use quarry_core::util::{LogLimiter, log};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
@@ -114,6 +114,7 @@ pub fn serve(
         // nonces.
         next_extra_nonce: AtomicU32::new(getrandom::u32().map_err(std::io::Error::other)?),
         stats: Arc::clone(&handle.stats),
+        rejections: LogLimiter::new("rejected Stratum miners", 60).into(),
     });
     let submitter = Arc::new(BlockSubmitter {
         chain,
@@ -159,6 +160,7 @@ async fn accept(
         let now = context.started.elapsed();
         let has_slot = || permits.available_permits() > 0 || connections.evict_for(from, now);
         if !connections.admits(from) || !has_slot() {
+            context.log_rejection(from, "the server or this address has too many connections");
             reject_connection(stream, BUSY);
             continue;
         }
@@ -169,7 +171,7 @@ async fn accept(
         let slot = Arc::new(Slot::new(now, cancel.child_token()));
         let submitter = Arc::clone(&submitter);
         let connection = connection::run(
-            stream,
+            (stream, from),
             Arc::clone(&context),
             work.clone(),
             Arc::clone(&slot),

@@ -85,6 +85,8 @@ pub(super) struct SessionOutput {
     pub(super) lines: Vec<String>,
     /// If set, the reason to close the connection after sending the lines.
     pub(super) close: Option<&'static str>,
+    /// Why the miner's `mining.authorize` has failed.
+    pub(super) login_error: Option<String>,
 }
 
 impl SessionOutput {
@@ -230,7 +232,8 @@ impl Session {
         match call {
             Call::Subscribe { agent } => Ok(self.subscribe(agent, output, now)),
             Call::Authorize { name, password } => {
-                self.authorize(&name, &password, output, now)?;
+                self.authorize(&name, &password, output, now)
+                    .inspect_err(|it| output.login_error = Some(it.message.clone()))?;
                 Ok(json!(true))
             }
             Call::Submit(submission) => {

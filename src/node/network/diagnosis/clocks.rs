@@ -81,20 +81,12 @@ impl PeerClocks {
             0.. => ("ahead of", "that peer rejects this node's new blocks"),
             _ => ("behind", "this node rejects that peer's new blocks"),
         };
-        let suspect = if peers > 1 && 2 * count > peers {
-            format!("the clock of this machine, which differs from {count} of its {peers} peers")
-        } else {
-            "the clocks of both machines".to_owned()
-        };
         let offset = format::duration(offset.unsigned_abs());
         let cause = format!(
             "this node's clock is {offset} {direction} that of the peer at {ip}, so {effect}"
         );
-        Some(Condition::new(
-            "wrong_clock",
-            cause,
-            format!("check {suspect}"),
-        ))
+        let remedy = "check the clocks of both machines";
+        Some(Condition::new("wrong_clock", cause, remedy))
     }
 }
 

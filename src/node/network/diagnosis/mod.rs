@@ -17,11 +17,12 @@ use quarry_core::primitives::Work;
 use quarry_core::util::log;
 use tokio::sync::watch;
 
+use crate::network::condition::UNDELIVERED_REMEDY;
 use crate::network::context::Context;
 use crate::network::discovery::driver::Discovery;
 use crate::network::discovery::driver::PortMapping;
 use crate::network::discovery::{MulticastCheck, ip_of, is_dialable};
-use crate::network::limits::MAX_INBOUND;
+use crate::network::limits::{CONDITION_LOG, MAX_INBOUND};
 use crate::network::peers::{Dialer, Peer};
 use crate::network::req_resp::info::Info;
 use crate::network::sync::driver::SyncDriver;
@@ -83,16 +84,12 @@ impl Diagnoser {
         let peers = peers.filter_map(|peer| Some((peer.best()?.work, peer)));
         let sources = peers.filter(|it| it.0 >= chain.end.work);
         self.deep_reorg = sources.min_by_key(|it| it.0).map(|(_, peer)| {
-            let (at, count) = (peer.location(), chain.replaced);
+            let (at, count, fork) = (peer.location(), chain.replaced, chain.height);
             let cause = format!(
                 "a chain with more work from {at} is replacing {count} blocks of this node, with \
-                 their rewards"
+                 their rewards; the chains differ after block {fork}"
             );
-            let leave = "if that node is not one of yours, restart your nodes with a new \
-                         --network-key-file, and if these blocks are gone by then, call \
-                         invalidateblock on the new block 1";
-            let stay = "no action is needed; to prevent this, keep a node running with --no-mine";
-            let remedy = if chain.height == 0 { leave } else { stay };
+            let remedy = "the node follows the chain with the most work";
             Condition::new("deep_reorg", cause, remedy)
         });
     }
@@ -165,7 +162,7 @@ impl Diagnoser {
             full(ctx),
             upnp.condition(ctx, addresses, now),
             self.low_disk_space.clone(),
-            Condition::undelivered(progress),
+            Condition::undelivered(progress).filter(|it| !it.is_in(&found.conditions)),
             Condition::behind(progress).or_else(slow),
         ];
         found.conditions.extend(others.into_iter().flatten());
@@ -176,20 +173,21 @@ impl Diagnoser {
 }
 
 fn log_changes(ctx: &mut Context, old: &[Condition], new: &[Condition]) {
+    // Each name has its own quota, so that a peer which comes and goes hides no other condition.
     for started in new.iter().filter(|it| !it.is_in(old)) {
         match &*started.name {
-            // Its cause has gone, so the peers are about to connect.
-            "alone" if started.is_ordinary && old.iter().any(|it| it.name == "alone") => {}
-            _ if !ctx.may_log() => {}
+            condition if !ctx.may_log_about(condition, CONDITION_LOG) => {}
             // Nodes often start before their peers. A message that ends in a command must be last.
-            condition if started.is_ordinary || condition == "alone" => {
+            condition if started.is_ordinary || condition == Condition::ALONE => {
                 log::info!(condition, message = %started)
             }
             condition => log::warn!(condition, message = %started),
         }
     }
     for condition in old.iter().map(|it| &it.name).unique() {
-        if !new.iter().any(|it| it.name == *condition) && ctx.may_log() {
+        if !new.iter().any(|it| it.name == *condition)
+            && ctx.may_log_about(condition, CONDITION_LOG)
+        {
             log::info!(condition, "the condition has ended");
         }
     }
@@ -211,8 +209,7 @@ fn explain_peers(ctx: &Context, sync: &SyncDriver, found: &mut Diagnosis) {
     found.conditions.extend(conditions);
     let is_shared = |(id, peer): (&PeerId, &Peer)| peer.has_twin && ctx.is_trusted(id);
     if ctx.peers.iter().any(is_shared) {
-        let cause = "two nodes connect to this one with the same peer ID and miss blocks: one data \
-                     directory is a copy of the other";
+        let cause = "two nodes connect to this one with the same peer ID and miss blocks";
         let remedy = "stop one of them, delete its node.key and restart it";
         let shared = Condition::new("duplicate_peer_id", cause, remedy);
         found.conditions.push(shared);
@@ -242,12 +239,12 @@ fn describe(obstacle: Obstacle) -> Condition {
         Obstacle::LowWork => (
             "low_work_chain",
             "a peer's chain has less work than --minimum-chain-work requires",
-            "wait until the peer has synced, or lower that setting",
+            "wait for a peer with that much work",
         ),
         Obstacle::Undelivered => (
-            "undelivered_chain",
+            Condition::UNDELIVERED,
             "a peer reports a chain with more work but does not deliver it",
-            "check whether its link is too slow, or add other peers",
+            UNDELIVERED_REMEDY,
         ),
     };
     Condition::new(name, cause, remedy)
@@ -258,58 +255,50 @@ fn explain_isolation(ctx: &Context, dialer: &Dialer, has_had_peers: bool, found:
     let (swarm, installation) = (ctx.swarm.behaviour(), &ctx.config.installation);
     let flags = &installation.flags;
     let run = |call| format!("to accept peers, run: quarry{flags} rpc {call}");
-    let check = "if the cause is unclear, check that the peer runs and that no firewall blocks it";
-    let fault = if swarm.gate.is_closed() {
+    let risk = "a chain with more work can replace any blocks that this node mines alone";
+    let lan = ctx.lan_failure.as_ref().filter(|it| swarm.is_on_lan(&it.0));
+    let lan = lan.map(|it| it.1.clone());
+    // A setting is the user's choice, and a rejection has a warning of its own.
+    let (failure, remedy, is_ordinary) = if swarm.gate.is_closed() {
         let cause = "networking is disabled by setnetworkactive";
-        Some((cause.into(), run("setnetworkactive true")))
+        (Some(cause.into()), run("setnetworkactive true"), true)
     } else if swarm.gate.allows_nobody() {
         let cause = "the list of allowed peers is empty";
-        let remedy = "in a lab, heal the partition; otherwise, ".to_owned();
-        Some((cause.into(), remedy + &run("setallowedpeers null")))
+        (Some(cause.into()), run("setallowedpeers null"), true)
     } else {
-        ctx.last_failure.clone().map(|cause| (cause, check.into()))
+        let is_ordinary = ctx.last_failure.is_none() || dialer.rejection(|_| false).is_some();
+        (ctx.last_failure.clone().or(lan), risk.into(), is_ordinary)
     };
-    // A rejection has a warning of its own.
-    let is_ordinary = fault.is_none() || dialer.rejection(|_| false).is_some();
-    let lan = ctx.lan_failure.as_ref().filter(|it| swarm.is_on_lan(&it.0));
-    let fault =
-        fault.or(lan.map(|it| (format!("mDNS has found a node at {}", it.1), check.into())));
     let (usual, has_waited) = (why_none_yet(ctx, dialer), ctx.startup.is_none());
-    let cause = fault.as_ref().map(|it| it.0.clone());
-    let cause = cause.or(found.conditions.first().map(Condition::to_string));
-    found.alone = cause.or(Some(usual.into()));
-    let remedy = "start another node of this network; a chain with more work will replace any \
-                  blocks that this node mines alone";
+    let other = found.conditions.first().map(Condition::to_string);
+    found.alone = failure.clone().or(other).or(Some(usual.into()));
     let lacks_peers = has_waited && (has_had_peers || ctx.is_restricted());
-    if let Some((cause, remedy)) = fault.or(lacks_peers.then(|| (usual.into(), remedy.into()))) {
-        let mut alone = Condition::new("alone", format!("no peers are connected: {cause}"), remedy);
+    if let Some(cause) = failure.or(lacks_peers.then(|| usual.into())) {
+        let cause = format!("no peers are connected: {cause}");
+        let mut alone = Condition::new(Condition::ALONE, cause, remedy);
         alone.is_ordinary = is_ordinary;
         found.conditions.insert(0, alone);
     }
-    let remembered = installation.remembered.iter().filter(|_| has_waited);
-    let remembered = remembered.map(|it| it.clone().ordinary());
-    found.conditions.extend(remembered);
+    let remembered = installation.remembered.clone().filter(|_| has_waited);
+    found.conditions.extend(remembered.map(Condition::ordinary));
 }
 
 /// The condition of a node that a configured peer rejects, whether or not it has other peers.
 fn rejection(ctx: &Context, dialer: &Dialer) -> Option<Condition> {
     let flags = &ctx.config.installation.flags;
-    let at_start = ctx.startup.as_ref().and_then(|it| it.rejection.as_ref());
-    if let Some((_, rejection)) = at_start.filter(|_| ctx.chain.reader().tip().height == 0) {
-        let (at, reason) = (&rejection.at, rejection.reason());
-        let cause = format!(
-            "the peer at {at} rejects this new node ({reason}), so mining waits for its chain"
-        );
-        let remedy =
-            format!("wait, or add another peer; to start another chain, run: quarry{flags} mine 1");
-        return Some(Condition::new("rejected", cause, remedy));
-    }
     let has_accepted = |id: &PeerId| ctx.peers.get(id).is_some_and(|it| it.status.is_some());
-    let rejection = dialer.rejection(has_accepted)?;
-    let (at, reason) = (&rejection.at, rejection.reason());
-    let cause =
-        format!("the peer at {at} rejects this node ({reason}), so their chains can differ");
     let remedy = "wait, or replace that peer with another node of its network";
+    let at_start = ctx.startup.as_ref().and_then(|it| it.rejection.as_ref());
+    let (cause, remedy) = match at_start.filter(|_| ctx.chain.reader().tip().height == 0) {
+        Some((_, it)) => (
+            format!("{}, so mining waits for its chain", it.describe("new node")),
+            format!("{remedy}; to start another chain, run: quarry{flags} mine 1"),
+        ),
+        None => (
+            dialer.rejection(has_accepted)?.describe("node") + ", so their chains can differ",
+            remedy.into(),
+        ),
+    };
     Some(Condition::new("rejected", cause, remedy))
 }
 

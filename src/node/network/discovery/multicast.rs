@@ -32,7 +32,8 @@ impl MulticastCheck {
         if ip_of(address).is_some_and(|ip| !ip.is_loopback()) {
             self.busy_port = share_port(Ipv4Addr::UNSPECIFIED.into()).err().map(|error| {
                 let cause = format!("mDNS cannot use UDP port {MDNS_PORT} ({error})");
-                let remedy = "stop that program and restart the node, or pass --peer and --no-mdns";
+                let remedy =
+                    "restart the node when that port is free, or pass --peer and --no-mdns";
                 Condition::new("mdns_unavailable", cause, remedy)
             });
         }

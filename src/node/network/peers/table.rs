@@ -63,6 +63,8 @@ pub(crate) struct Peer {
     pub(crate) relayed: Option<PeerStatus>,
     /// The listen addresses in the latest identify message, and the connection that carried it.
     pub(crate) identified: Option<(ConnectionId, Vec<Multiaddr>)>,
+    /// An earlier connection that has reported other listen addresses than a later one.
+    pub(crate) suspected_twin: Option<ConnectionId>,
     /// Whether the peer's connections come from different nodes with the same identity key.
     pub(crate) has_twin: bool,
     /// Whether the peer's identify message lists the protocols of another network.
@@ -177,6 +179,7 @@ impl Peer {
             status: None,
             relayed: None,
             identified: None,
+            suspected_twin: None,
             has_twin: false,
             is_on_other_network: false,
             has_our_spec: false,
@@ -314,7 +317,8 @@ impl PeerTable {
         let peer = self.peers.get_mut(id)?;
         if peer.connections.iter().any(|other| other.id != connection) {
             peer.connections.retain(|other| other.id != connection);
-            peer.has_twin &= peer.connections.len() > 1;
+            peer.suspected_twin.take_if(|_| peer.connections.len() == 1);
+            peer.has_twin &= peer.suspected_twin.is_some();
             return None;
         }
         let peer = self.peers.remove(id)?;

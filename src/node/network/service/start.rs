@@ -183,7 +183,7 @@ pub(crate) fn start(
             dialing: DialManager::new(dialer),
             connections: ConnectionManager::new(),
             allowed: AllowList::new(allow_list),
-            bans: BanManager::new(),
+            bans: BanManager::default(),
             status: StatusExchange::new(),
             sync: SyncDriver::new(snapshot, Arc::clone(&source)),
             mempool_sync: MempoolSyncDriver::default(),

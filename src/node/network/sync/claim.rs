@@ -112,9 +112,12 @@ impl Claim {
 
     /// Whether the claim has more work than the sync target, and is neither proven nor refuted.
     pub(super) fn is_better(&self, snapshot: &ChainSnapshot) -> bool {
+        self.doubts.refuted_until.is_none() && self.is_unproven(snapshot)
+    }
+
+    pub(super) fn is_unproven(&self, snapshot: &ChainSnapshot) -> bool {
         let (tip, work) = (self.status.best_hash, self.status.work);
         work > snapshot.goal_work
-            && self.doubts.refuted_until.is_none()
             && !self.proven.is_some_and(|it| it.best_hash == tip && it.work >= work)
             // A known tip needs no headers.
             && ![snapshot.best_header, snapshot.goal].contains(&tip)

@@ -288,7 +288,12 @@ impl Sync {
         };
         let first = snapshot.missing.first().filter(|_| self.is_downloading());
         let lacks_best = |peer: &Peer| peer.claim.status().work < snapshot.best_header_work;
+        let has_given_up =
+            |key| is_trusted(key) && self.obstacle(key) == Some(Obstacle::Undelivered);
+        let given_up = self.shared.peers.iter().filter(|it| has_given_up(*it.0));
+        let given_up = given_up.map(|(_, peer)| peer.claim.status());
         PeerChains {
+            undelivered: given_up.max_by_key(|it| it.work),
             download: first.map(|it| BetterChain::new(target, it.0 - 1, snapshot.tip_height)),
             claim: self.best_claim(is_trusted),
             has_other_chain: self.shared.peers.values().any(lacks_best),
@@ -324,7 +329,11 @@ impl Sync {
 
     /// What keeps us from following a peer's chain, assuming that it has more work than ours.
     pub(crate) fn obstacle(&self, key: PeerKey) -> Option<Obstacle> {
-        self.shared.peers.get(&key)?.obstacle(self.shared.now)
+        let (shared, peer) = (&self.shared, self.shared.peers.get(&key)?);
+        let is_unproven = peer.claim.is_unproven(&shared.snapshot);
+        let has_given_up = is_unproven && !self.headers.believes(shared, peer);
+        let obstacle = peer.claim.obstacle(shared.now);
+        obstacle.or(has_given_up.then_some(Obstacle::Undelivered))
     }
 
     /// The height that the presync of a peer's headers has reached, while it runs.

@@ -7,7 +7,7 @@ use quarry_core::primitives::{BlockHeader, Work};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::types::{BetterChain, IBD_THRESHOLD, PeerChains};
+use super::types::{BetterChain, IBD_THRESHOLD, PeerChains, PeerStatus};
 use crate::chain::ChainReader;
 
 /// Why the node is behind, if it is.
@@ -66,7 +66,10 @@ impl SyncProgress {
             }
             _ => (SyncStage::Synced, tip.height),
         };
-        let undelivered = knows_better && state == SyncStage::Synced;
+        let is_claimed =
+            |it: PeerStatus| is_far(it.work, it.best_height.saturating_sub(tip.height));
+        let undelivered = (knows_better || peers.undelivered.is_some_and(is_claimed))
+            && state == SyncStage::Synced;
         let known = if state == SyncStage::Synced {
             tip.height
         } else {
@@ -139,7 +142,6 @@ impl Display for SyncProgress {
 mod tests {
     use super::*;
     use crate::chain::testing::TestChain;
-    use crate::network::sync::PeerStatus;
 
     /// A chain of 20 blocks. Each of them, and the genesis block, has the work 2.
     fn chain() -> TestChain {

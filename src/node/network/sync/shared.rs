@@ -6,7 +6,7 @@ use std::time::Duration;
 use quarry_core::util::TokenBucket;
 
 use super::blocks::BlockPeer;
-use super::claim::{Claim, Obstacle};
+use super::claim::Claim;
 use super::headers::HeaderPeer;
 use super::timeouts::stall_timeout;
 use super::types::{ChainSnapshot, PeerKey, PeerStatus, RequestId, SyncAction, SyncMisbehavior};
@@ -14,8 +14,6 @@ use crate::network::limits::chain_quota;
 
 /// Safety bound on requests in flight, far above what the download windows allow.
 const MAX_REQUESTS: usize = 512;
-/// Consecutive stalls and failures after which a peer counts as not delivering.
-const MAX_STALLS: u32 = 3;
 
 #[derive(Debug)]
 pub(super) struct Peer {
@@ -40,14 +38,6 @@ impl Peer {
             headers: HeaderPeer::default(),
             blocks: BlockPeer::new(),
         }
-    }
-
-    /// What keeps us from following this peer's chain, assuming that it has more work than ours.
-    pub(super) fn obstacle(&self, now: Duration) -> Option<Obstacle> {
-        let is_silent = self.stalls >= MAX_STALLS;
-        self.claim
-            .obstacle(now)
-            .or(is_silent.then_some(Obstacle::Undelivered))
     }
 
     /// Records a stall or failure and pauses requests to the peer.

@@ -320,6 +320,8 @@ pub(crate) struct PeerChains {
     pub(crate) download: Option<BetterChain>,
     /// The chain whose headers are arriving.
     pub(crate) claim: Option<BetterChain>,
+    /// The best claim of a trusted peer for which the node no longer waits.
+    pub(crate) undelivered: Option<PeerStatus>,
     /// Whether a peer has less work than our best header, and so goes on without that chain.
     pub(crate) has_other_chain: bool,
     /// Whether the node still waits for its peers after its start.

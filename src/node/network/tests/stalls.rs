@@ -1,6 +1,6 @@
 //! Tests that a node follows its peers, or says why it does not.
 
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::Ordering;
 
 use quarry_core::primitives::Work;
@@ -80,6 +80,38 @@ fn hub_names_the_key_file_of_two_peers_with_one_identity() {
 }
 
 #[test]
+fn peer_that_moves_soon_after_it_has_connected_is_no_duplicate() {
+    let hub = Node::with_peers(&[]);
+    let port: u16 = hub.address().split('/').nth(4).unwrap().parse().unwrap();
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let before = Node::start(None, |config| {
+        config.peers = vec![proxy.local_addr().unwrap().to_string()]
+    });
+    // The hub's end stays open when the peer has gone, as it does after a move.
+    let sockets = [
+        proxy.accept().unwrap().0,
+        TcpStream::connect(("127.0.0.1", port)).unwrap(),
+    ];
+    for (from, to) in [(0, 1), (1, 0)] {
+        let [mut from, mut to] = [from, to].map(|at| sockets[at].try_clone().unwrap());
+        std::thread::spawn(move || std::io::copy(&mut from, &mut to));
+    }
+    until("the peer has identified itself", || {
+        hub.network.status().borrow().metrics.addresses == 1
+    });
+    drop(before.runtime);
+    let after = Node::start(None, |config| {
+        config.identity_file = before.dir.path().join("node.key");
+        config.peers = vec![hub.address()];
+    });
+    until("the peer is back", || after.has_exactly(&[&hub]));
+    for _ in 0..120 {
+        assert!(!hub.warns("node.key"));
+        sleep(ms(100));
+    }
+}
+
+#[test]
 fn own_address_is_dropped_as_a_peer() {
     let node = Node::with_peers(&[]);
     let address = node.address();
@@ -116,7 +148,7 @@ fn unreachable_peer_is_reported_with_its_real_cause() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let silent = cause(address);
-    let expected = "the handshake failed: timed out after 5s; the peer may need a --network-key";
+    let expected = "the handshake failed: timed out after 5s; it needs the same --network-key";
     assert!(silent.contains(expected), "{silent}");
 
     std::thread::spawn(move || listener.incoming().for_each(drop));
@@ -125,7 +157,7 @@ fn unreachable_peer_is_reported_with_its_real_cause() {
 }
 
 #[test]
-fn isolation_is_a_warning_only_if_something_causes_it() {
+fn isolation_that_the_user_has_chosen_is_explained_but_no_warning() {
     let node = Node::with_peers(&[]);
     let cause = || node.network.diagnosis().alone.unwrap_or_default();
     until("the lack of peers is explained", || {
@@ -133,9 +165,13 @@ fn isolation_is_a_warning_only_if_something_causes_it() {
     });
     assert!(node.network.warnings().is_empty());
     node.allow(&[]);
-    until("the list is named", || node.warns("allowed peers"));
+    until("the list is named", || cause().contains("allowed peers"));
+    assert!(node.network.warnings().is_empty());
     node.runtime.block_on(node.network.set_active(false));
-    until("the method is named", || node.warns("setnetworkactive"));
+    until("the method is named", || {
+        cause().contains("setnetworkactive")
+    });
+    assert!(node.network.warnings().is_empty());
 }
 
 #[test]
@@ -255,7 +291,7 @@ fn download_of_a_long_fork_names_the_peer_and_the_blocks_at_stake() {
         b.warns("from 127.0.0.1:") && b.warns("is replacing 299 blocks")
     });
     assert!(
-        b.warns("not one of yours"),
+        b.warns("the chains differ after block 0"),
         "the chains share only the genesis block"
     );
     assert!(b.network.sync_progress(b.chain.reader()).pauses_mining());

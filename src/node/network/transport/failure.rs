@@ -70,7 +70,7 @@ pub(crate) fn is_handshake_cut(error: &DialError) -> bool {
 pub(crate) fn why_unreachable(error: &DialError) -> Option<String> {
     let in_handshake = |reason: &str| {
         format!(
-            "the handshake failed: {reason}; the peer may need a --network-key-file, use a different one or none, or reject this IP address"
+            "the handshake failed: {reason}; it needs the same --network-key-file on both nodes, or none, and an address that is not banned"
         )
     };
     match error {

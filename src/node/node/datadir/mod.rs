@@ -248,6 +248,18 @@ impl NetworkDir {
             .collect()
     }
 
+    /// Fails if the database is behind a broken link, which would pass for a missing chain.
+    #[doc(hidden)]
+    pub fn check_links(&self) -> Result<(), String> {
+        for link in self.database().ancestors().filter(|it| !it.exists()) {
+            if let Ok(target) = link.read_link() {
+                let (link, target) = (link.display(), target.display());
+                return Err(format!("{link} is a broken link to {target}"));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the path of the RPC cookie.
     pub fn cookie_file(&self) -> PathBuf {
         self.0.join(".cookie")

@@ -108,6 +108,11 @@ pub fn examine(
     let mut found = DoctorReport::default();
     let path = dir.path();
     found.facts.push((DATADIR_FACT, path.display().to_string()));
+    let chain = dir.chain(choice);
+    if let Ok(Err(what)) = chain.as_ref().map(|spec| dir.network(spec).check_links()) {
+        found.problem(what, "no command can use this network without it", None);
+        return found;
+    }
     match fs::metadata(path) {
         Ok(it) if it.is_dir() => check_mode(&mut found, path, &it),
         Ok(_) => {
@@ -137,7 +142,6 @@ pub fn examine(
             return found;
         }
     }
-    let chain = dir.chain(choice);
     let dirs = chain.as_ref().map(|spec| dir.network(spec).storage_dirs());
     let has_usable_disks = check_disks(&mut found, &dirs.unwrap_or_else(|_| vec![path.to_owned()]));
     if !has_usable_disks || !permissions::is_allowed(&mut found, dir, &quarry("doctor")) {
@@ -311,7 +315,7 @@ fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
                 .extend(info.sync.map(|it| ("Sync", it.to_string())));
             // The disks have been measured here, where too little space is a problem.
             let conditions = info.conditions.iter();
-            for it in conditions.filter(|it| it.name != "low_disk_space") {
+            for it in conditions.filter(|it| it.name != Condition::LOW_DISK_SPACE) {
                 found.note(&it.name, &it.to_string(), None);
             }
             // Releases up to db77eff have only warnings.

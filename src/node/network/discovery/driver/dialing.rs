@@ -344,7 +344,9 @@ impl DialManager {
                     && let Some(at) = ways.first().and_then(|way| socket_text(&way.0))
                     && ctx.swarm.behaviour().is_on_lan(&peer)
                 {
-                    let text = format!("{at}, but it cannot be reached ({reason})");
+                    let text = format!(
+                        "mDNS has found a node at {at}, but it cannot be reached ({reason})"
+                    );
                     ctx.lan_failure = Some((peer, text));
                 }
             }
@@ -384,13 +386,12 @@ impl DialManager {
                 }
                 // Warn only once per address, since DNS names that resolve to it are redialed.
                 if discovery.own_addresses.record_self_dial(&address) && !is_listener {
-                    ctx.last_failure = Some(format!(
-                        "the node at {address} uses the same node.key as this one, so delete that file in the copy and restart it"
-                    ));
                     let key = ctx.config.identity_file.display();
-                    log::warn!(
-                        "the node at {address} has our own peer ID; unless it is this node, one data directory is a copy of the other and the two cannot connect; stop one of them, delete its node.key (here {key}) and restart it"
+                    let cause = format!(
+                        "the node at {address} has our own peer ID; unless it is this node, stop one of them, delete its node.key (here {key}) and restart it"
                     );
+                    log::warn!("{cause}");
+                    ctx.last_failure = Some(cause);
                 }
             }
             DialError::NoAddresses

@@ -22,6 +22,7 @@ use crate::network::discovery::{
     Confirmed, DiscoveredPeer, OwnAddresses, Scope, advertisable, ip_of, kademlia_protocol_id,
     reachable, strip_peer_id, with_listen_port,
 };
+use crate::network::limits::ADDRESS_LOG;
 use crate::network::limits::OUTBOUND_TARGET;
 use crate::network::peers::{Dialer, Peer, PeerFinder, wants_addresses};
 use crate::network::task_result::TaskResult;
@@ -177,7 +178,7 @@ impl Discovery {
         if let Some((ours, witness)) = ours.zip(ip_of(&seen))
             && let Some(Confirmed { evicted }) = self.own_addresses.seen(&ours, witness)
         {
-            if ctx.may_log() {
+            if ctx.may_log_about("", ADDRESS_LOG) {
                 log::info!(address = %ours, "external address confirmed by several peers");
             }
             if let Some(outdated) = evicted {

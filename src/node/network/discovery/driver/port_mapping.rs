@@ -61,7 +61,7 @@ impl PortMapping {
     ) -> Option<Condition> {
         // libp2p has no event for a request that the router rejects.
         let is_late = ctx.config.upnp && now >= UPNP_TIMEOUT && addresses.mapped.is_empty();
-        let rejected = "the router does not forward the port, which another machine may use";
+        let rejected = "the router does not forward the port";
         let cause = self.0.or(is_late.then_some(rejected))?;
         let remedy = "to be reached from the Internet, forward a port and pass --external-address, or join a node that is reachable";
         let cause = format!("--upnp has failed: {cause}");

@@ -47,9 +47,7 @@ pub enum FetchError {
     Unreachable(String),
     #[error("it does not send its chain spec, so it probably runs an older version of Quarry")]
     Unsupported,
-    #[error(
-        "it has not responded ({0}); it may allow only certain peers, have no free slot, or run an older version of Quarry on another network"
-    )]
+    #[error("it has accepted the connection, but has not responded ({0})")]
     NoResponse(String),
     #[error("it has sent an invalid chain spec: {0}")]
     Invalid(String),

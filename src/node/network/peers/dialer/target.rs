@@ -67,12 +67,10 @@ pub(crate) struct Rejection {
 }
 
 impl Rejection {
-    pub(crate) const fn reason(&self) -> &'static str {
-        if self.is_full {
-            "it is full"
-        } else {
-            "it closes the connection without giving a reason"
-        }
+    pub(crate) fn describe(&self, node: &str) -> String {
+        let silent = "it closes the connection without giving a reason";
+        let reason = if self.is_full { "it is full" } else { silent };
+        format!("the peer at {} rejects this {node} ({reason})", self.at)
     }
 }
 

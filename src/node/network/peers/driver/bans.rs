@@ -5,33 +5,25 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 use quarry_core::util::log;
-use quarry_core::util::{LogLimiter, millis};
+use quarry_core::util::millis;
 
 use crate::network::BanInfo;
 use crate::network::context::Context;
 use crate::network::discovery::PeerStore;
 use crate::network::discovery::ip_of;
-use crate::network::limits::{INCOMPATIBLE_PEER_TIMEOUT, MANUAL_PEER_LOG_LINES};
+use crate::network::limits::{INCOMPATIBLE_LOG, INCOMPATIBLE_PEER_TIMEOUT, MANUAL_PEER_LOG};
 use crate::network::peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Scores, Source};
 
 /// An IPv4 address or IPv6 /64 is banned once this many of its peers have been banned.
 const BANS_PER_IP: usize = 5;
 
 /// Owns the misbehavior scores, and decides which peers to ban or avoid.
+#[derive(Default)]
 pub(crate) struct BanManager {
     scores: Scores,
-    /// Limits warnings about incompatible manual peers, which are redialed indefinitely.
-    manual_log_limiter: LogLimiter,
 }
 
 impl BanManager {
-    pub(crate) fn new() -> Self {
-        Self {
-            scores: Scores::default(),
-            manual_log_limiter: LogLimiter::new("incompatible manual peers", MANUAL_PEER_LOG_LINES),
-        }
-    }
-
     /// The current misbehavior score of a peer.
     pub(crate) fn score(&self, now: Duration, peer: &PeerId) -> f64 {
         self.scores.get(millis(now), peer)
@@ -104,11 +96,11 @@ impl BanManager {
         let address = ctx.peers.get(&id).and_then(|peer| peer.address().cloned());
         if manual || ctx.is_allowed(&id) {
             ctx.last_failure = Some(format!("peer {id} is incompatible ({reason})"));
-            if self.manual_log_limiter.allows(millis(now)) {
+            if ctx.may_log_about("", MANUAL_PEER_LOG) {
                 log::warn!(peer = %id, ?address, reason, "manual peer is incompatible");
             }
         } else {
-            if ctx.may_log() {
+            if ctx.may_log_about("", INCOMPATIBLE_LOG) {
                 log::info!(peer = %id, ?address, reason, "incompatible peer; ignoring it for an hour");
             }
             let gate = &mut ctx.swarm.behaviour_mut().gate;

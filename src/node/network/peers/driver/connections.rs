@@ -175,14 +175,13 @@ pub(crate) fn on_disconnected(
         at: peer.location(),
         is_full: peer.is_full,
     });
+    let now = ctx.now();
     dialer.set_rejection(&id, rejection.as_ref());
     if let Some(rejection) = rejection {
-        let (now, at) = (ctx.now(), &rejection.at);
-        let why = format!("rejects this node ({})", rejection.reason());
         if peer.manual || peer.is_bootnode || ctx.is_allowed(&id) {
-            ctx.last_failure = Some(format!("the peer at {at} {why}"));
+            ctx.last_failure = Some(rejection.describe("node"));
         } else if peer.local {
-            ctx.lan_failure = Some((id, format!("{at}, but it {why}")));
+            ctx.lan_failure = Some((id, rejection.describe("node")));
         }
         let is_member = peer.manual
             || peer.local && is_replica()
@@ -227,7 +226,7 @@ pub(crate) fn check_restarted(ctx: &mut Context, now: Duration) {
 /// Maximum listen addresses of a peer that are compared.
 const MAX_COMPARED_ADDRESSES: usize = 16;
 
-/// Records the listen addresses reported on one of a peer's connections, and detects two nodes that
+/// Records the listen addresses reported on one of a peer's connections, and suspects two nodes that
 /// share an identity key: their connections are both new, but report different addresses. An old
 /// connection proves nothing, because it may be left from before a restart.
 pub(crate) fn on_identify(
@@ -254,8 +253,8 @@ pub(crate) fn on_identify(
         && lacks(theirs, &listens)
         && lacks(&listens, theirs)
     {
-        log::debug!(peer = %id, ?listens, ?theirs, "two nodes use one peer ID");
-        peer.has_twin = true;
+        log::debug!(peer = %id, ?listens, ?theirs, "the peer has moved, or two nodes use its ID");
+        peer.suspected_twin = Some(*other);
     }
     peer.identified = Some((connection, listens));
 }
@@ -283,6 +282,8 @@ pub(crate) fn on_ping(ctx: &mut Context, event: ping::Event) {
         Ok(time) => {
             if let Some(peer) = ctx.peers.get_mut(&event.peer) {
                 let time = Duration::from_millis(millis(time));
+                // The earlier connection of a peer that has moved does not respond.
+                peer.has_twin |= peer.suspected_twin == Some(event.connection);
                 peer.latency = Some(time);
                 peer.min_latency = Some(peer.min_latency.map_or(time, |t| t.min(time)));
             }

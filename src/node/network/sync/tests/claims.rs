@@ -2,7 +2,7 @@
 
 use super::headers::{branch, flat, work};
 use super::sim::{Behaviour, World};
-use crate::network::sync::{PeerStatus, SyncEvent, SyncMisbehavior};
+use crate::network::sync::{Obstacle, PeerStatus, SyncEvent, SyncMisbehavior};
 
 /// The response was built before the peer had the blocks of its next status, and arrives after it.
 #[test]
@@ -95,6 +95,27 @@ fn block_is_fetched_as_soon_as_the_peer_that_relayed_it_reports_it() {
     sim.set_chain(peer, &chain);
     sim.run(sim.now + 200);
     assert_eq!(sim.tip().0, 1);
+}
+
+#[test]
+fn node_names_a_silent_peer_exactly_while_it_does_not_wait_for_it() {
+    let mut sim = World::scripted(flat());
+    let chain = branch(&[], 1, 200);
+    let mut waits = Vec::new();
+    for _connection in 0..12 {
+        let peer = sim.connect(&chain, Behaviour::Silent);
+        for _ in 0..20 {
+            sim.run(sim.now + 500);
+            let is_waiting = sim.sync().is_syncing();
+            let obstacle = sim.sync().obstacle(peer);
+            assert_eq!(obstacle, (!is_waiting).then_some(Obstacle::Undelivered));
+            let chains = sim.sync().peer_chains(|_| true);
+            assert_eq!(chains.undelivered.is_none(), is_waiting);
+            waits.push(is_waiting);
+        }
+        sim.disconnect(peer);
+    }
+    assert!(waits[0] && !waits[19] && !waits[11 * 20]);
 }
 
 #[test]
