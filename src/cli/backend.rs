@@ -61,6 +61,7 @@ impl Backend {
                 sleep(POLL_INTERVAL);
                 continue;
             }
+            datadir.check_links().or_fail()?;
             let other = other_node_hint(context);
             if !datadir.has_chain() && (missing == IfMissing::Fail || other.is_some()) {
                 return Err(CliError::Failure(format!(

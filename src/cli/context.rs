@@ -71,8 +71,6 @@ impl Context {
         } else {
             selected.in_use_for(&spec)
         };
-        let network = datadir.network(&spec);
-        network.check_links().map_err(CliError::Failure)?;
         let typed = global.wallet.as_deref();
         let wallet = typed.map(|name| meant_name(datadir.path(), name).to_owned());
         let name = wallet.as_deref().unwrap_or_default();

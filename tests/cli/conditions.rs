@@ -370,14 +370,17 @@ fn frequent_condition_hides_no_other_in_the_log_long_variant() {
 }
 
 #[test]
-fn link_to_an_absent_disk_is_named_by_every_command() {
+fn link_to_an_absent_disk_is_named_and_blocks_only_its_chain() {
     let datadir = regtest(0);
     std::os::unix::fs::symlink("/absent/disk", datadir.file("regtest")).unwrap();
-    for command in ["up", "status", "get-balance"] {
+    for line in ["up", "up --detach", "status", "mine 1", "reset --yes"] {
+        let words: Vec<_> = line.split(' ').collect();
         datadir
-            .run(&[command])
+            .run(&words)
             .fails(1, &["is a broken link to /absent/disk"]);
     }
+    run(&datadir, "create-wallet");
+    run(&datadir, "down");
     let doctor = datadir.run(&["doctor"]);
     assert!(
         doctor.status == 1 && doctor.stdout.contains("is a broken link to /absent/disk"),
@@ -394,22 +397,27 @@ fn log_has_rejected_miners_the_steps_of_sync_and_the_end_of_regtest_rewards() {
     let info = node.datadir.json(&["rpc", "getstratuminfo"]);
     let login =
         json!({"id": 1, "method": "mining.authorize", "params": [format!("{NOBODY}x"), ""]});
-    for _ in 0..70 {
+    let send = |line: &str| {
         let mut miner = TcpStream::connect(info["listening"].as_str().unwrap()).unwrap();
-        writeln!(miner, "{login}").unwrap();
+        writeln!(miner, "{line}").unwrap();
         miner.read_exact(&mut [0]).unwrap();
+    };
+    let login = login.to_string();
+    (0..70).for_each(|_| send(&login));
+    let lines = || node.read("log").matches("rejected a Stratum miner").count();
+    wait_until("a repeated reason is logged once", || lines() == 1);
+    for _ in 0..35 {
+        send("POST / HTTP/1.1");
+        send(&login);
     }
     for text in [
         "requesting headers",
         "requesting blocks",
-        "about rejected Stratum miners",
+        "about rejected miners",
     ] {
         wait_until(text, || node.read("log").contains(text));
     }
-    assert_eq!(
-        node.read("log").matches("rejected a Stratum miner").count(),
-        60
-    );
+    assert_eq!(lines(), 60);
 
     let miner = regtest(0);
     let started = run(

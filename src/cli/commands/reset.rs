@@ -23,6 +23,7 @@ pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
         "chain of network '{name}' in {}",
         context.datadir.path().display()
     );
+    context.network().check_links().or_fail()?;
     let has_chain = context.network().has_chain();
     let keeps_ids = !has_chain || context.datadir.reset_keeps_ids(&context.spec);
     let consequences = if keeps_ids { WITH_PEERS } else { ALONE };

@@ -68,8 +68,9 @@ impl Condition {
     /// Whether `list` has this condition, perhaps with other figures.
     pub fn is_in(&self, list: &[Self]) -> bool {
         let is_same = |it: &Self| self.topic.is_some() || it.remedy == self.remedy;
+        let key = |it: &Self| (it.topic, it.is_ordinary);
         list.iter()
-            .any(|it| it.name == self.name && it.topic == self.topic && is_same(it))
+            .any(|it| it.name == self.name && key(it) == key(self) && is_same(it))
     }
 
     /// Formats the condition for a terminal, where a command gets a line of its own.
@@ -88,7 +89,7 @@ impl Condition {
                 let remedy = "wait for a peer with that much work";
                 return Some(Self::new(Self::BEHIND, cause, remedy).ordinary());
             }
-            SyncStage::Stalled => "connect a peer that has the other blocks",
+            SyncStage::Stalled => "connect a peer that delivers the other blocks",
             _ => "wait; mining and payments resume when the download ends",
         };
         let cause = match height < target {

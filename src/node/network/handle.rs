@@ -127,7 +127,7 @@ impl NetworkHandle {
         let names = [Condition::BEHIND, Condition::UNDELIVERED];
         list.retain(|it| !it.is_ordinary || !names.contains(&&*it.name));
         let current = Condition::behind(sync).or(Condition::undelivered(sync));
-        list.extend(current.filter(|it| !it.is_in(&list)));
+        list.extend(current.filter(|new| list.iter().all(|it| it.name != new.name)));
         list
     }
 

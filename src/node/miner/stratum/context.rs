@@ -22,7 +22,8 @@ pub(super) struct ServerContext {
     pub(super) payouts: Payouts,
     pub(super) next_extra_nonce: AtomicU32,
     pub(super) stats: Arc<Stats>,
-    pub(super) rejections: Mutex<LogLimiter>,
+    /// With the latest logged rejection, which a miner in a retry loop repeats.
+    pub(super) rejections: Mutex<(LogLimiter, String)>,
 }
 
 impl ServerContext {
@@ -35,7 +36,9 @@ impl ServerContext {
 
     /// Logs why a miner is rejected, because common miners do not show that.
     pub(super) fn log_rejection(&self, from: IpAddr, reason: &str) {
-        if lock(&self.rejections).allows(millis(self.started.elapsed())) {
+        let ((limiter, latest), text) = (&mut *lock(&self.rejections), format!("{from} {reason}"));
+        if *latest != text && limiter.allows(millis(self.started.elapsed())) {
+            *latest = text;
             log::warn!(%from, reason, "rejected a Stratum miner");
         }
     }

@@ -114,7 +114,7 @@ pub fn serve(
         // nonces.
         next_extra_nonce: AtomicU32::new(getrandom::u32().map_err(std::io::Error::other)?),
         stats: Arc::clone(&handle.stats),
-        rejections: LogLimiter::new("rejected Stratum miners", 60).into(),
+        rejections: (LogLimiter::new("rejected miners", 60), String::new()).into(),
     });
     let submitter = Arc::new(BlockSubmitter {
         chain,

@@ -85,7 +85,7 @@ pub(super) struct SessionOutput {
     pub(super) lines: Vec<String>,
     /// If set, the reason to close the connection after sending the lines.
     pub(super) close: Option<&'static str>,
-    /// Why the miner's `mining.authorize` has failed.
+    /// Why a request of a miner that is not authorized has failed.
     pub(super) login_error: Option<String>,
 }
 
@@ -173,6 +173,9 @@ impl Session {
             }
             Err(malformed) => (malformed.id, Err(malformed.rejection)),
         };
+        let error = result.as_ref().err();
+        let error = error.filter(|it| self.names().is_empty() || it.code == Code::Unauthorized);
+        output.login_error = error.map(|it| it.message.clone());
         match &result {
             Ok(_) => self.rejections = 0,
             // Stale shares are not the miner's error, so they do not count towards disconnection.
@@ -232,8 +235,7 @@ impl Session {
         match call {
             Call::Subscribe { agent } => Ok(self.subscribe(agent, output, now)),
             Call::Authorize { name, password } => {
-                self.authorize(&name, &password, output, now)
-                    .inspect_err(|it| output.login_error = Some(it.message.clone()))?;
+                self.authorize(&name, &password, output, now)?;
                 Ok(json!(true))
             }
             Call::Submit(submission) => {

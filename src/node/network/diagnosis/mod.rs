@@ -154,6 +154,7 @@ impl Diagnoser {
         let (chain, time) = (ctx.chain.reader(), ctx.chain.now());
         let (upnp, addresses) = (&self.port_mapping, &discovery.own_addresses);
         let slow = || Condition::slow_blocks(chain, time, now.as_secs());
+        let is_new = |new: &Condition| found.conditions.iter().all(|it| it.name != new.name);
         let others = [
             self.deep_reorg.clone(),
             self.clocks.condition(ctx),
@@ -162,7 +163,7 @@ impl Diagnoser {
             full(ctx),
             upnp.condition(ctx, addresses, now),
             self.low_disk_space.clone(),
-            Condition::undelivered(progress).filter(|it| !it.is_in(&found.conditions)),
+            Condition::undelivered(progress).filter(is_new),
             Condition::behind(progress).or_else(slow),
         ];
         found.conditions.extend(others.into_iter().flatten());

@@ -330,8 +330,11 @@ impl Sync {
     /// What keeps us from following a peer's chain, assuming that it has more work than ours.
     pub(crate) fn obstacle(&self, key: PeerKey) -> Option<Obstacle> {
         let (shared, peer) = (&self.shared, self.shared.peers.get(&key)?);
-        let is_unproven = peer.claim.is_unproven(&shared.snapshot);
-        let has_given_up = is_unproven && !self.headers.believes(shared, peer);
+        let has_given_up = if peer.claim.is_unproven(&shared.snapshot) {
+            !self.headers.believes(shared, peer)
+        } else {
+            peer.claim.status().work <= self.blocks.begun && !self.is_downloading()
+        };
         let obstacle = peer.claim.obstacle(shared.now);
         obstacle.or(has_given_up.then_some(Obstacle::Undelivered))
     }

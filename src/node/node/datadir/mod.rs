@@ -250,11 +250,12 @@ impl NetworkDir {
 
     /// Fails if the database is behind a broken link, which would pass for a missing chain.
     #[doc(hidden)]
-    pub fn check_links(&self) -> Result<(), String> {
+    pub fn check_links(&self) -> io::Result<()> {
         for link in self.database().ancestors().filter(|it| !it.exists()) {
             if let Ok(target) = link.read_link() {
                 let (link, target) = (link.display(), target.display());
-                return Err(format!("{link} is a broken link to {target}"));
+                let text = format!("{link} is a broken link to {target}");
+                return Err(io::Error::other(text));
             }
         }
         Ok(())
@@ -287,6 +288,7 @@ impl NetworkDir {
     /// # Errors
     /// Any I/O error.
     pub fn create(&self) -> io::Result<()> {
+        self.check_links()?;
         create_private_dir_all(&self.0)
     }
 }

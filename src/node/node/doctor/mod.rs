@@ -109,8 +109,8 @@ pub fn examine(
     let path = dir.path();
     found.facts.push((DATADIR_FACT, path.display().to_string()));
     let chain = dir.chain(choice);
-    if let Ok(Err(what)) = chain.as_ref().map(|spec| dir.network(spec).check_links()) {
-        found.problem(what, "no command can use this network without it", None);
+    if let Ok(Err(error)) = chain.as_ref().map(|spec| dir.network(spec).check_links()) {
+        found.problem(error.to_string(), "the chain cannot be opened", None);
         return found;
     }
     match fs::metadata(path) {

@@ -119,6 +119,22 @@ fn node_names_a_silent_peer_exactly_while_it_does_not_wait_for_it() {
 }
 
 #[test]
+fn node_names_a_peer_whose_few_blocks_do_not_arrive_also_after_it_reconnects() {
+    let mut sim = World::scripted(flat());
+    let chain = branch(&[], 1, 3);
+    for _connection in 0..6 {
+        let peer = sim.connect(&chain, Behaviour::Withholds);
+        for _ in 0..35 {
+            sim.run(sim.now + 1_000);
+            let expected = (!sim.sync().is_syncing()).then_some(Obstacle::Undelivered);
+            assert_eq!(sim.sync().obstacle(peer), expected, "at {} ms", sim.now);
+        }
+        assert!(!sim.sync().is_syncing());
+        sim.disconnect(peer);
+    }
+}
+
+#[test]
 fn peer_is_followed_as_soon_as_it_reaches_the_minimum_work() {
     let mut sim = World::scripted(flat());
     sim.minimum = work(50);
