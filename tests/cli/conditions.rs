@@ -373,7 +373,14 @@ fn frequent_condition_hides_no_other_in_the_log_long_variant() {
 fn link_to_an_absent_disk_is_named_and_blocks_only_its_chain() {
     let datadir = regtest(0);
     std::os::unix::fs::symlink("/absent/disk", datadir.file("regtest")).unwrap();
-    for line in ["up", "up --detach", "status", "mine 1", "reset --yes"] {
+    for line in [
+        "up",
+        "up --detach",
+        "status",
+        "mine 1",
+        "reset --yes",
+        "reindex",
+    ] {
         let words: Vec<_> = line.split(' ').collect();
         datadir
             .run(&words)
@@ -381,6 +388,10 @@ fn link_to_an_absent_disk_is_named_and_blocks_only_its_chain() {
     }
     run(&datadir, "create-wallet");
     run(&datadir, "down");
+    let behind = format!("--datadir={}", datadir.file("regtest/data").display());
+    datadir
+        .run(&[&behind, "create-wallet"])
+        .fails(1, &["is a broken link"]);
     let doctor = datadir.run(&["doctor"]);
     assert!(
         doctor.status == 1 && doctor.stdout.contains("is a broken link to /absent/disk"),

@@ -14,6 +14,7 @@ use crate::cli::term::progress;
 pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
     let datadir = context.network();
     context.require_stopped()?;
+    datadir.check_links().map_err(CliError::failure)?;
     let bar = progress::blocks("Reindexing", 0);
     let mut percent = 0;
     let result = node::reindex(&datadir, &context.spec, salvage, &mut |done, total| {

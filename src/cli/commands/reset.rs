@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 
 use quarry_core::util::input::escape_controls;
+use quarry_node::network::may_have_had_peers;
 use serde_json::json;
 
 use super::default_network::local_name;
@@ -25,7 +26,7 @@ pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
     );
     context.network().check_links().or_fail()?;
     let has_chain = context.network().has_chain();
-    let keeps_ids = !has_chain || context.datadir.reset_keeps_ids(&context.spec);
+    let keeps_ids = !has_chain || may_have_had_peers(context.network().path());
     let consequences = if keeps_ids { WITH_PEERS } else { ALONE };
     if has_chain {
         if !is_confirmed {

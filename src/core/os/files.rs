@@ -57,7 +57,22 @@ pub fn write_atomic(path: &Path, content: &[u8], readers: Readers) -> io::Result
 /// # Errors
 /// Fails on I/O errors.
 pub fn create_private_dir_all(path: &Path) -> io::Result<()> {
+    check_links(path)?;
     private_dir_builder().recursive(true).create(path)
+}
+
+/// Fails if `path` is behind a broken link, as to a disk that is not mounted.
+pub fn check_links(path: &Path) -> io::Result<()> {
+    let mut missing = path.ancestors().filter(|it| !it.exists());
+    let Some((link, target)) = missing.find_map(|it| Some((it, it.read_link().ok()?))) else {
+        return Ok(());
+    };
+    let text = format!(
+        "{} is a broken link to {}",
+        link.display(),
+        target.display()
+    );
+    Err(io::Error::other(text))
 }
 
 /// Creates a directory, with mode 0700 on Unix. Of several concurrent callers, exactly one

@@ -22,8 +22,7 @@ const RECENT_BLOCKS: usize = 7;
 const SLOW_MEDIAN: u64 = 3;
 const SLOW_TIP: u64 = 9;
 
-pub(super) const UNDELIVERED_REMEDY: &str =
-    "the node goes on without that chain until a peer delivers it";
+pub(super) const UNDELIVERED_REMEDY: &str = "connect a peer that delivers it";
 
 /// Something that keeps a node from working as usual.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -39,7 +39,7 @@ impl ServerContext {
         let ((limiter, latest), text) = (&mut *lock(&self.rejections), format!("{from} {reason}"));
         if *latest != text && limiter.allows(millis(self.started.elapsed())) {
             *latest = text;
-            log::warn!(%from, reason, "rejected a Stratum miner");
+            log::warn!(%from, reason, "rejected a Stratum miner or its request");
         }
     }
 

@@ -38,7 +38,7 @@ use std::path::{Path, PathBuf};
 use itertools::Itertools;
 use lock::lock_holder;
 use quarry_core::consensus::{ChainSpec, SpecError};
-use quarry_core::os::files::{Readers, create_private_dir_all, write_atomic};
+use quarry_core::os::files::{Readers, check_links, create_private_dir_all, write_atomic};
 use quarry_core::util::input;
 
 use crate::chain::stored_spec;
@@ -251,14 +251,7 @@ impl NetworkDir {
     /// Fails if the database is behind a broken link, which would pass for a missing chain.
     #[doc(hidden)]
     pub fn check_links(&self) -> io::Result<()> {
-        for link in self.database().ancestors().filter(|it| !it.exists()) {
-            if let Ok(target) = link.read_link() {
-                let (link, target) = (link.display(), target.display());
-                let text = format!("{link} is a broken link to {target}");
-                return Err(io::Error::other(text));
-            }
-        }
-        Ok(())
+        check_links(&self.database())
     }
 
     /// Returns the path of the RPC cookie.

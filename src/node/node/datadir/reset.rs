@@ -18,13 +18,6 @@ use crate::wallet::Wallet;
 use crate::wallet_service::{INDEX_DIRECTORY, WalletService};
 
 impl DataDir {
-    /// Whether another node may bring the wallets' payments back after a reset. Otherwise the wallets
-    /// forget them, and free their IDs.
-    #[doc(hidden)]
-    pub fn reset_keeps_ids(&self, spec: &ChainSpec) -> bool {
-        may_have_had_peers(self.network(spec).path())
-    }
-
     /// Opens one wallet after the other.
     fn wallets(&self) -> io::Result<impl Iterator<Item = Result<Wallet, Box<dyn Error>>>> {
         let service = WalletService::new(self.path());
@@ -52,7 +45,7 @@ impl DataDir {
         create_private_dir_all(&database)?;
         let lock = DatabaseLock::acquire(&database)?.ok_or_else(|| in_use(&network))?;
         // The new chain can have the same rewards, with which the wallets would pay everything again.
-        let (chain, keeps_ids) = (spec.chain_id(), self.reset_keeps_ids(spec));
+        let (chain, keeps_ids) = (spec.chain_id(), may_have_had_peers(network.path()));
         for wallet in self.wallets()? {
             match wallet {
                 Ok(mut wallet) => wallet.abandon_all(chain)?,
