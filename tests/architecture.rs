@@ -410,10 +410,11 @@ fn moved_network_modules_keep_their_log_targets() {
         }
     }
     let in_service = "allowed bans block_responses compact connections context decoder diagnosis dialing \
-        discovery gossip mempool_sync port_mapping reporter serving start status_exchange sync \
-        tx_validation validation";
+        discovery gossip inbound_slots mempool_sync port_mapping reporter serving start \
+        status_exchange sync tx_validation validation";
     let others = "service gossip::outbox discovery::duplicate_id discovery::mdns_ipv6 \
-        discovery::multicast discovery::peers_file";
+        discovery::multicast discovery::peers_file sync::blocks sync::claim sync::headers \
+        sync::machine";
     let released = in_service.split(' ').map(|it| format!("service::{it}"));
     let released = released.chain(others.split(' ').map(String::from));
     assert_eq!(targets, released.collect());

@@ -19,22 +19,11 @@ use super::unavailable_blocks::UnavailableBlocks;
 use crate::network::limits::{STALL_TIMEOUT, blocks_request_cost};
 use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_BLOCKS};
 
-/// Maximum block requests in flight per peer: one being served and one in transit.
-const MAX_REQUESTS_PER_PEER: usize = 2;
 /// Interval at which another of several equal peers is preferred. An idle TCP connection
 /// underestimates the delay of a full link, so changing more often causes needless retransmissions.
 const TURN: Duration = Duration::from_secs(30);
 /// Throughput that is expected of a peer whose progress does not count, in bytes per ms (4 Mbit/s).
 const MIN_THROUGHPUT: usize = 500;
-/// A response faster than this doubles the peer's request size.
-const FAST_RESPONSE: Duration = Duration::from_secs(1);
-/// Minimum request size in bytes. Below it, size is not what makes a response slow.
-const MIN_REQUEST_BYTES: usize = 64 << 10;
-/// Maximum request size in bytes: one full block with its hints. A response takes several times its
-/// size in memory while it is decoded, but a smaller one would leave a distant peer's link idle.
-const MAX_REQUEST_BYTES: usize = 5 << 18;
-/// Request size in bytes before the peer's throughput is known.
-const INITIAL_REQUEST_BYTES: usize = 256 << 10;
 /// Consecutive empty responses after which a peer is assumed to have only what its status reports.
 /// The retries before that take 0.75 s, for peers that do not report each new tip.
 const MAX_EMPTY: u32 = 5;
@@ -67,55 +56,6 @@ impl Request {
         self.deadline.extend_to(now + STALL_TIMEOUT);
         // If this much time comes to nothing, the peer is not excused again.
         self.has_received |= now >= self.sent_at + PROGRESS_TIMEOUT;
-    }
-}
-
-/// The state of block download from one peer.
-#[derive(Debug, Default)]
-pub(super) struct BlockPeer {
-    /// Block requests in flight.
-    requests: usize,
-    /// Target size of a request.
-    request_bytes: usize,
-    /// Consecutive responses with none of the requested blocks.
-    empty: u32,
-    /// After such a response, no blocks are requested before this time or the peer's next tip.
-    retry_at: Duration,
-    /// When the peer last delivered a block.
-    delivered_at: Option<Duration>,
-    /// Whether a slow response has come to nothing. The peer is then not granted more time again.
-    is_unreliable: bool,
-    /// Whether the peer's last response was unmetered.
-    is_unmetered: bool,
-}
-
-impl BlockPeer {
-    pub(super) fn new() -> Self {
-        Self {
-            request_bytes: INITIAL_REQUEST_BYTES,
-            ..Self::default()
-        }
-    }
-
-    pub(super) const fn on_new_tip(&mut self) {
-        (self.empty, self.retry_at) = (0, Duration::ZERO);
-    }
-
-    /// Whether a request can be sent now. A peer whose request size is below the average `block`
-    /// size gets only one request at a time.
-    fn is_free(&self, now: Duration, block: usize) -> bool {
-        let is_slow = self.request_bytes < block.min(MAX_REQUEST_BYTES);
-        self.retry_at <= now && self.requests < if is_slow { 1 } else { MAX_REQUESTS_PER_PEER }
-    }
-
-    /// Adapts the request size to the peer's throughput, so that responses arrive before they count
-    /// as stalled.
-    fn adapt_request_size(&mut self, elapsed: Duration) {
-        if elapsed <= FAST_RESPONSE {
-            self.request_bytes = (self.request_bytes * 2).min(MAX_REQUEST_BYTES);
-        } else if elapsed > STALL_TIMEOUT {
-            self.request_bytes = (self.request_bytes / 2).max(MIN_REQUEST_BYTES);
-        }
     }
 }
 

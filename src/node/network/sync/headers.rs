@@ -1,15 +1,14 @@
 //! Header sync: selects peers to request headers from, and handles their responses.
 
 use std::cmp::Reverse;
-use std::ops::Range;
 use std::time::Duration;
 
-use quarry_core::primitives::{BlockHash, BlockHeader, Decode, Work};
+use quarry_core::primitives::{BlockHeader, Decode, Work};
 use quarry_core::util::log;
 
 use super::claim::Obstacle;
 use super::presync::HeadersPresync;
-use super::shared::{Peer, Shared};
+use super::shared::{Next, Peer, Shared, Stage};
 use super::timeouts::{Deadline, stall_timeout};
 use super::types::{
     BetterChain, HeadersValidationResult, IBD_THRESHOLD, PeerKey, PeerStatus, SyncAction,
@@ -34,89 +33,6 @@ const MAX_UNPROVEN_REQUESTS: usize = 8;
 const MAX_AHEAD: u32 = 10_000;
 
 const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
-
-#[derive(Debug, Default)]
-enum Stage {
-    #[default]
-    Idle,
-    Requested(Deadline),
-    Validating {
-        last: BlockHash,
-        is_full: bool,
-        /// The heights that the presync had covered, if the response continues one.
-        presync_heights: Option<Range<u32>>,
-    },
-}
-
-/// The next headers request to send to a peer.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Next {
-    /// Request headers only if the peer claims more work than the sync target.
-    #[default]
-    IfBetter,
-    /// Continue after this header, because the last response was full.
-    After(BlockHash),
-    /// Start from a fresh locator, because the peer sent a block or header that does not connect.
-    Restart,
-}
-
-/// The state of header sync with one peer.
-#[derive(Debug, Default)]
-pub(super) struct HeaderPeer {
-    stage: Stage,
-    next: Next,
-    /// Presync state, while the peer's chain has not shown enough work to be stored.
-    presync: Option<Box<HeadersPresync>>,
-    /// Consecutive responses with unconnecting headers.
-    unconnected: u32,
-}
-
-impl HeaderPeer {
-    /// The heights that the presync has covered, while one runs.
-    pub(super) fn presync_heights(&self) -> Option<Range<u32>> {
-        match &self.stage {
-            Stage::Validating {
-                presync_heights, ..
-            } => presync_heights.clone(),
-            Stage::Idle | Stage::Requested(_) => self.presync.as_ref().map(|it| it.heights()),
-        }
-    }
-
-    /// Whether the peer occupies a header download slot. A presync does not, because its chain may
-    /// be arbitrarily long and worthless.
-    fn uses_slot(&self) -> bool {
-        !matches!(
-            self.stage,
-            Stage::Idle | Stage::Requested(Deadline::Stalled)
-        ) && self.presync_heights().is_none()
-    }
-
-    pub(super) fn presync_bytes(&self) -> usize {
-        self.presync.as_ref().map_or(0, |presync| presync.bytes())
-    }
-
-    pub(super) fn on_unknown_parent(&mut self) {
-        // Do not restart a presync, or every newly mined block would reset it.
-        if self.next == Next::IfBetter && self.presync.is_none() {
-            self.restart();
-        }
-    }
-
-    pub(super) const fn restart(&mut self) {
-        self.next = Next::Restart;
-    }
-
-    /// Extends the deadline of the request in flight.
-    pub(super) fn extend(&mut self, until: Duration) {
-        if let Stage::Requested(deadline) = &mut self.stage {
-            deadline.extend_to(until);
-        }
-    }
-
-    pub(super) const fn on_failed(&mut self) {
-        self.stage = Stage::Idle;
-    }
-}
 
 /// Whether nothing speaks against the peer's claim.
 fn is_credible(peer: &Peer, now: Duration) -> bool {

@@ -1,19 +1,163 @@
 //! What header sync and block download share: the peers, the chain snapshot and the requests.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
+use quarry_core::primitives::BlockHash;
 use quarry_core::util::TokenBucket;
 
-use super::blocks::BlockPeer;
 use super::claim::Claim;
-use super::headers::HeaderPeer;
-use super::timeouts::stall_timeout;
+use super::presync::HeadersPresync;
+use super::timeouts::{Deadline, stall_timeout};
 use super::types::{ChainSnapshot, PeerKey, PeerStatus, RequestId, SyncAction, SyncMisbehavior};
-use crate::network::limits::chain_quota;
+use crate::network::limits::{STALL_TIMEOUT, chain_quota};
 
 /// Safety bound on requests in flight, far above what the download windows allow.
 const MAX_REQUESTS: usize = 512;
+/// Maximum block requests in flight per peer: one being served and one in transit.
+const MAX_REQUESTS_PER_PEER: usize = 2;
+/// A response faster than this doubles the peer's request size.
+const FAST_RESPONSE: Duration = Duration::from_secs(1);
+/// Minimum request size in bytes. Below it, size is not what makes a response slow.
+const MIN_REQUEST_BYTES: usize = 64 << 10;
+/// Maximum request size in bytes: one full block with its hints. A response takes several times its
+/// size in memory while it is decoded, but a smaller one would leave a distant peer's link idle.
+const MAX_REQUEST_BYTES: usize = 5 << 18;
+/// Request size in bytes before the peer's throughput is known.
+const INITIAL_REQUEST_BYTES: usize = 256 << 10;
+
+#[derive(Debug, Default)]
+pub(super) enum Stage {
+    #[default]
+    Idle,
+    Requested(Deadline),
+    Validating {
+        last: BlockHash,
+        is_full: bool,
+        /// The heights that the presync had covered, if the response continues one.
+        presync_heights: Option<Range<u32>>,
+    },
+}
+
+/// The next headers request to send to a peer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Next {
+    /// Request headers only if the peer claims more work than the sync target.
+    #[default]
+    IfBetter,
+    /// Continue after this header, because the last response was full.
+    After(BlockHash),
+    /// Start from a fresh locator, because the peer sent a block or header that does not connect.
+    Restart,
+}
+
+/// The state of header sync with one peer.
+#[derive(Debug, Default)]
+pub(super) struct HeaderPeer {
+    pub(super) stage: Stage,
+    pub(super) next: Next,
+    /// Presync state, while the peer's chain has not shown enough work to be stored.
+    pub(super) presync: Option<Box<HeadersPresync>>,
+    /// Consecutive responses with unconnecting headers.
+    pub(super) unconnected: u32,
+}
+
+impl HeaderPeer {
+    /// The heights that the presync has covered, while one runs.
+    pub(super) fn presync_heights(&self) -> Option<Range<u32>> {
+        match &self.stage {
+            Stage::Validating {
+                presync_heights, ..
+            } => presync_heights.clone(),
+            Stage::Idle | Stage::Requested(_) => self.presync.as_ref().map(|it| it.heights()),
+        }
+    }
+
+    /// Whether the peer occupies a header download slot. A presync does not, because its chain may
+    /// be arbitrarily long and worthless.
+    pub(super) fn uses_slot(&self) -> bool {
+        !matches!(
+            self.stage,
+            Stage::Idle | Stage::Requested(Deadline::Stalled)
+        ) && self.presync_heights().is_none()
+    }
+
+    pub(super) fn presync_bytes(&self) -> usize {
+        self.presync.as_ref().map_or(0, |presync| presync.bytes())
+    }
+
+    pub(super) fn on_unknown_parent(&mut self) {
+        // Do not restart a presync, or every newly mined block would reset it.
+        if self.next == Next::IfBetter && self.presync.is_none() {
+            self.restart();
+        }
+    }
+
+    pub(super) const fn restart(&mut self) {
+        self.next = Next::Restart;
+    }
+
+    /// Extends the deadline of the request in flight.
+    pub(super) fn extend(&mut self, until: Duration) {
+        if let Stage::Requested(deadline) = &mut self.stage {
+            deadline.extend_to(until);
+        }
+    }
+
+    pub(super) const fn on_failed(&mut self) {
+        self.stage = Stage::Idle;
+    }
+}
+
+/// The state of block download from one peer.
+#[derive(Debug, Default)]
+pub(super) struct BlockPeer {
+    /// Block requests in flight.
+    pub(super) requests: usize,
+    /// Target size of a request.
+    pub(super) request_bytes: usize,
+    /// Consecutive responses with none of the requested blocks.
+    pub(super) empty: u32,
+    /// After such a response, no blocks are requested before this time or the peer's next tip.
+    pub(super) retry_at: Duration,
+    /// When the peer last delivered a block.
+    pub(super) delivered_at: Option<Duration>,
+    /// Whether a slow response has come to nothing. The peer is then not granted more time again.
+    pub(super) is_unreliable: bool,
+    /// Whether the peer's last response was unmetered.
+    pub(super) is_unmetered: bool,
+}
+
+impl BlockPeer {
+    fn new() -> Self {
+        Self {
+            request_bytes: INITIAL_REQUEST_BYTES,
+            ..Self::default()
+        }
+    }
+
+    pub(super) const fn on_new_tip(&mut self) {
+        (self.empty, self.retry_at) = (0, Duration::ZERO);
+    }
+
+    /// Whether a request can be sent now. A peer whose request size is below the average `block`
+    /// size gets only one request at a time.
+    pub(super) fn is_free(&self, now: Duration, block: usize) -> bool {
+        let is_slow = self.request_bytes < block.min(MAX_REQUEST_BYTES);
+        self.retry_at <= now && self.requests < if is_slow { 1 } else { MAX_REQUESTS_PER_PEER }
+    }
+
+    /// Adapts the request size to the peer's throughput, so that responses arrive before they count
+    /// as stalled.
+    pub(super) fn adapt_request_size(&mut self, elapsed: Duration) {
+        if elapsed <= FAST_RESPONSE {
+            self.request_bytes = (self.request_bytes * 2).min(MAX_REQUEST_BYTES);
+        } else if elapsed > STALL_TIMEOUT {
+            self.request_bytes = (self.request_bytes / 2).max(MIN_REQUEST_BYTES);
+        }
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct Peer {

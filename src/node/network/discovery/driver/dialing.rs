@@ -387,11 +387,10 @@ impl DialManager {
                 // Warn only once per address, since DNS names that resolve to it are redialed.
                 if discovery.own_addresses.record_self_dial(&address) && !is_listener {
                     let key = ctx.config.identity_file.display();
-                    let cause = format!(
+                    log::warn!(
                         "the node at {address} has our own peer ID; unless it is this node, stop one of them, delete its node.key (here {key}) and restart it"
                     );
-                    log::warn!("{cause}");
-                    ctx.last_failure = Some(cause);
+                    ctx.last_failure = Some(format!("the node at {address} has our node.key"));
                 }
             }
             DialError::NoAddresses

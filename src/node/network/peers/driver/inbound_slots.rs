@@ -1,4 +1,4 @@
-//! Gives inbound peers their slots, or tells them that the node is full.
+//! Gives inbound peers their slots, or reports that the node is full.
 //!
 //! A new peer of a full node first waits without a slot. Its status request says whether it needs
 //! one, and the response says why it gets none. A client that only fetches the chain spec therefore
