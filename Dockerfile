@@ -58,6 +58,8 @@ COPY deploy/dashboard /usr/local/bin/quarry-dashboard
 COPY deploy/host-names /usr/local/bin/quarry-host-names
 COPY deploy/lab.toml /etc/quarry/lab.toml
 COPY --from=builder /out/doc /usr/share/doc/quarry
+# COPY keeps the modes that the checkout's umask gave the files.
+RUN chmod 755 /usr/local/bin/quarry-* && chmod -R u=rwX,go=rX /etc/quarry /usr/share/doc/quarry
 COPY --from=builder /out/quarry /usr/local/bin/quarry
 
 # P2P, RPC and explorer. By default the last two listen only on the container's loopback.

@@ -334,6 +334,7 @@ lint-workflows: #- Check the GitHub workflows with actionlint
 
 docker: ## Build the image, on Linux from the binary of `make run`; BUILDER_IMAGE and RUNTIME_IMAGE override the base images
 	deploy/image
+	docker tag quarry quarry:$(shell sed -n 's/^appVersion: "\(.*\)"/\1/p' deploy/helm/Chart.yaml)
 
 network: ## Start a mining network of NODES (3) containers
 	deploy/network --num-nodes $(or $(NODES),3)

@@ -11,8 +11,9 @@ clusterDomain: cluster.local
 # The image that `make docker` builds. Push it to a registry, or load it into the cluster.
 image:
   repository: quarry
-  # Quote a tag such as "1.0" or "007", which YAML would change by reading it as a number.
-  tag: latest
+  # The default is the chart's appVersion. Quote a tag such as "1.0" or "007", which YAML would
+  # change by reading it as a number.
+  tag: ""
   pullPolicy: IfNotPresent
 # Secrets with the registry's credentials, such as [{name: registry}].
 imagePullSecrets: []

@@ -119,17 +119,20 @@ shift 2
 
 #[test]
 fn network_key_may_be_a_secret_only_on_a_read_only_mount_of_a_pod() {
-    const UNSHARE: &str = "unshare --map-root-user --mount";
     let mut datadir = pod();
-    let probe = format!(r#"{UNSHARE} mount -t tmpfs secret "$QUARRY_DATADIR""#);
-    if datadir.shell(&probe).status != 0 {
-        return skipped("a Secret's mount", "user namespaces are not available");
-    }
+    // In a user namespace, root could not reach a binary in another user's home directory.
+    let ways = ["unshare --mount", "unshare --map-root-user --mount"];
+    let Some(unshare) = ways.into_iter().find(|unshare| {
+        let probe = format!(r#"{unshare} mount -t tmpfs secret "$QUARRY_DATADIR""#);
+        datadir.shell(&probe).status == 0
+    }) else {
+        return skipped("a Secret's mount", "mount namespaces are not available");
+    };
     datadir.set("script", WITH_SECRET);
     let up = |datadir: &DataDir, mode_and_option: &str| {
         let ports = FREE_PORTS.join(" ");
         datadir.shell(&format!(
-            r#"{UNSHARE} sh -c "$script" sh {mode_and_option} {ports}"#
+            r#"{unshare} sh -c "$script" sh {mode_and_option} {ports}"#
         ))
     };
     up(&datadir, "440 ro").ok();

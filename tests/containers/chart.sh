@@ -64,6 +64,10 @@ test_files() {
     version=$("$quarry" --version | cut -d ' ' -f 2)
     check "its version is Quarry's" grep -qxF "version: $version" "$chart/Chart.yaml"
     check "and so is its appVersion" grep -qxF "appVersion: \"$version\"" "$chart/Chart.yaml"
+    load quarry "$chart"
+    holds "and the image's tag, so that an upgrade replaces the image" "pods.containers[0].image == \"quarry:$version\""
+    load quarry "$chart" --set image.tag=latest
+    holds "the default tag of 0.6.0 still works" 'pods.containers[0].image == "quarry:latest"'
 }
 
 test_chain_specs() {

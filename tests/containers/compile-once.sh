@@ -7,6 +7,7 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=tests/containers/checks.sh
 . "$root/tests/containers/checks.sh"
 trap 'rm -rf "$scratch"' EXIT
+export XDG_CACHE_HOME=$scratch/cache
 unset BUILDER_IMAGE RUNTIME_IMAGE QUARRY_COMMIT
 cd "$scratch"
 mkdir deploy bin rust rust/bin
@@ -19,7 +20,7 @@ stub() { { echo '#!/bin/sh' && cat; } > "$1" && chmod +x "$1"; }
 stub deploy/setup <<< '[ ! -e lacks-tools ]'
 stub deploy/rocksdb <<< 'shift && exec "$@"'
 stub deploy/notices << 'END'
-mkdir "$1"
+echo notices | tee -a collected > "$1/NOTICES"
 END
 stub bin/strip < /dev/null
 stub rust/bin/cargo << 'END'
@@ -30,12 +31,12 @@ stub bin/docker << 'END'
 for context; do :; done
 case $1:$context in
 build:.) echo source > tagged ;;
-build:*) cp "$context/out/quarry" untagged && cp "$context/Dockerfile" derived && echo id ;;
+build:-) mkdir -p context && tar -C context -xf - && cp context/out/quarry untagged ;;
 run:*) ! grep GLIBC untagged ;;
 tag:*) mv untagged tagged ;;
 esac
 END
-for program in bash cp dirname env grep install mkdir mktemp mv realpath rm sed uname; do
+for program in bash cat cksum cp dirname env grep install mkdir mktemp mv realpath rm sed tar tee uname; do
     ln -s "$(command -v $program)" bin/
 done
 
@@ -45,10 +46,14 @@ holds() { [ "$(< tagged)" = "$1" ]; }
 echo first > source
 check "the image is built" quietly image
 check "it has the binary of this machine" holds first
-check "its Dockerfile has only the last stage" test "$(grep -c '^FROM\|--from' derived)" = 1
+check "its Dockerfile has only the last stage" test "$(grep -c '^FROM\|--from' context/Dockerfile)" = 1
 echo second > source
+rm -r context
 quietly image
 check "after an edit, it has the new binary" holds second
+check "and the notices, which were collected once" cmp collected context/out/doc/NOTICES
+echo dependency > Cargo.lock
+check "until the dependencies change" prints "collecting the licence notices" image
 rm source
 check "a failed compilation fails" fails_with source image
 check "and leaves the image alone" holds second

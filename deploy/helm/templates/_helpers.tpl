@@ -62,7 +62,7 @@ securityContext: {{- include "quarry.overridden" (list $security .Values.podSecu
 
 {{/* The same for their containers. */}}
 {{- define "quarry.container" -}}
-image: {{ printf "%s:%s" .Values.image.repository (include "quarry.text" .Values.image.tag) | quote }}
+image: {{ printf "%s:%s" .Values.image.repository (include "quarry.text" .Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 {{- $security := dict

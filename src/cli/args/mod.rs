@@ -287,7 +287,7 @@ pub(crate) enum Command {
         shell: clap_complete::Shell,
     },
     /// Write the man pages to a directory
-    #[command(after_help = "Example:\n  quarry man ~/.local/share/man/man1")]
+    #[command(after_help = "Example:\n  quarry man ~/.cargo/share/man/man1")]
     Man {
         /// Output directory; it is created if necessary
         #[arg(value_name = "DIR")]
