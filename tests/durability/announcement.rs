@@ -142,7 +142,10 @@ fn block_survives_a_kill_between_its_announcement_and_its_write() {
     if let Some(why) = strace::unavailable() {
         return skipped("a kill before a write", &why);
     }
-    let datadir = DataDir::copy_of(&wallet_template().datadir.path);
+    // A first start may archive the fixture's headers, and that write must not be the one that hangs.
+    let (mut first, datadir) = wallet_template().datadir.copy_started();
+    first.client();
+    first.stop();
     let peer = Peer::start();
     let txid = interrupt_mining((&datadir, &peer), "write", START, || {});
     assert_recovers(&datadir, &peer, &txid);
