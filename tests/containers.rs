@@ -120,6 +120,11 @@ mod without_docker {
     }
 
     #[test]
+    fn plain_cargo_links_the_cached_rocksdb_only_while_it_is_valid() {
+        run_script("tests/containers/plain-cargo.sh");
+    }
+
+    #[test]
     fn summary_names_failed_and_skipped_tests_and_keeps_the_exit_status() {
         run_script("tests/containers/summary.sh");
     }
