@@ -45,5 +45,9 @@ check "after the cache is deleted, Cargo compiles the sources" links sources
 fill_cache
 deploy/rocksdb
 check "until make has filled it again" links "$cache"
+mv "$XDG_CACHE_HOME" moved
+XDG_CACHE_HOME=$scratch/moved
+deploy/rocksdb
+check "make follows a cache that was moved" links "$(deploy/rocksdb --dir)"
 sed -i "s/$version/99.0.0/" .cargo/config.toml Cargo.toml
 check "the library of another version is not linked" links sources

@@ -236,7 +236,9 @@ fn low_resource_limits_work_or_are_reported() {
         }
         datadir.assert_consistent("after a low open file limit");
     }
-    for mib in [64_u64, 128, 256, 1024, 4096] {
+    // The kernel cannot even map the unoptimised program into 64 MiB.
+    let skipped_limits = usize::from(cfg!(debug_assertions));
+    for mib in &[64_u64, 128, 256, 1024, 4096][skipped_limits..] {
         let limit = format!("--as={}", mib << 20);
         let words = [
             "memory",

@@ -287,7 +287,9 @@ pub(crate) enum Command {
         shell: clap_complete::Shell,
     },
     /// Write the man pages to a directory
-    #[command(after_help = "Example:\n  quarry man ~/.cargo/share/man/man1")]
+    #[command(
+        after_help = "Example, for a program in ~/.cargo/bin:\n  quarry man ~/.cargo/share/man/man1"
+    )]
     Man {
         /// Output directory; it is created if necessary
         #[arg(value_name = "DIR")]
