@@ -210,3 +210,49 @@ fn snapshots_are_copies_on_a_file_system_without_hard_links() {
     datadir.run(&["stop"]).ok();
     datadir.run(&["verify-chain", "--full"]).ok();
 }
+
+/// The node keeps the block of its last lookup in memory.
+#[test]
+fn transaction_lookup_is_right_after_a_reorg_a_restore_and_a_reindex() {
+    let datadir = with_snapshot();
+    let txid = |value: &Value| value.as_str().expect("a txid").to_owned();
+    let first = txid(&datadir.rpc("getrawmempool")[0]);
+    let second = txid(&datadir.rpc(&format!("sendtoaddress {RECIPIENT} 2")));
+    let find = |txid: &str, block: &str| {
+        let mut found = datadir.rpc(format!("getrawtransaction {txid} 1 {block}").trim_end());
+        assert_eq!(found["txid"], txid);
+        found["blockhash"].take()
+    };
+    // The block is at height 103 each time, and its coinbase differs by the address.
+    let confirm = |txids: &[&str]| {
+        let address = txid(&datadir.rpc("--wallet= getnewaddress"));
+        let call = format!("generateblock {address} {}", json!(txids));
+        let block = txid(&datadir.rpc(&call)["hash"]);
+        for txid in txids.iter().rev().chain(txids) {
+            assert_eq!(find(txid, ""), block);
+            assert_eq!(find(txid, &block), block);
+        }
+        block
+    };
+    let is_unknown = |txid: &str| {
+        let run = datadir.run(&["rpc", "getrawtransaction", txid]);
+        run.fails(1, &["No such mempool or blockchain transaction"]);
+    };
+
+    let stale = confirm(&[&first, &second]);
+    datadir.rpc(&format!("invalidateblock {stale}"));
+    assert_eq!(find(&second, ""), Value::Null);
+    confirm(&[&first]);
+    assert_eq!(find(&first, &stale), stale);
+
+    datadir.rpc("restoresnapshot base");
+    assert_eq!(find(&first, ""), Value::Null);
+    is_unknown(&second);
+    let last = confirm(&[&first]);
+
+    datadir.run(&["stop"]).ok();
+    datadir.run(&["reindex"]).ok();
+    datadir.detach(&[]);
+    assert_eq!(find(&first, ""), last);
+    is_unknown(&second);
+}

@@ -11,6 +11,7 @@ mod clock;
 mod coverage;
 mod disk;
 mod disk_full;
+mod ephemeral;
 mod failing_disk;
 mod fake_clock;
 mod fixtures;

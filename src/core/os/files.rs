@@ -7,6 +7,7 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 #[allow(deprecated)]
 pub use super::compat::files::*;
@@ -14,6 +15,32 @@ pub use super::compat::files::*;
 /// Suffix of temporary files. It is unusual on purpose, because a write deletes any existing file
 /// at its temporary path.
 const TEMP_SUFFIX: &str = ".unfinished";
+
+/// The canonical path of the directory that [`skip_syncs_in`] has named.
+static DISPOSABLE: OnceLock<PathBuf> = OnceLock::new();
+
+/// Declares that nothing reads the directory `dir` after this process has ended, so that its files
+/// need no fsync. Only the first call has an effect.
+pub fn skip_syncs_in(dir: &Path) -> io::Result<()> {
+    let dir = dir.canonicalize()?;
+    DISPOSABLE.get_or_init(|| dir);
+    Ok(())
+}
+
+/// Returns whether the existing file or directory `path` must survive a power loss. A link counts as
+/// its target.
+pub fn needs_sync(path: &Path) -> bool {
+    let is_within = |dir| path.canonicalize().is_ok_and(|path| path.starts_with(dir));
+    !DISPOSABLE.get().is_some_and(is_within)
+}
+
+/// Makes the content of `file`, which is open at `path`, durable if it [needs that](needs_sync).
+pub fn sync_data(file: &File, path: &Path) -> io::Result<()> {
+    if needs_sync(path) {
+        file.sync_data()?;
+    }
+    Ok(())
+}
 
 /// The read permissions of a new file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -143,8 +170,10 @@ impl AtomicFile {
     /// # Errors
     /// See [`write_atomic`].
     pub fn finish(mut self) -> io::Result<()> {
-        self.file.sync_all()?;
         if let Some(temp) = &self.temp {
+            if needs_sync(temp) {
+                self.file.sync_all()?;
+            }
             fs::rename(temp, &self.path)?;
         }
         self.temp = None;
@@ -184,6 +213,9 @@ impl Drop for AtomicFile {
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
     use io::ErrorKind::{InvalidInput, Unsupported};
 
+    if !needs_sync(dir) {
+        return Ok(());
+    }
     match File::open(dir)?.sync_all() {
         Err(error) if matches!(error.kind(), InvalidInput | Unsupported) => {
             let text = format!(

@@ -141,6 +141,46 @@ impl Block {
     }
 }
 
+/// A serialized block that remembers where its transactions start, as far as it has been read. It
+/// makes repeated calls of [`Block::transaction_at`] cheap.
+#[derive(Debug)]
+pub struct RawBlock {
+    bytes: Vec<u8>,
+    count: usize,
+    /// The offsets of the first transactions; never empty.
+    starts: Vec<usize>,
+}
+
+impl RawBlock {
+    /// Reads only the number of transactions.
+    pub fn new(bytes: Vec<u8>) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(&bytes);
+        reader.take(HEADER_LEN)?;
+        let count = reader.count::<Transaction>()?;
+        let starts = vec![bytes.len() - reader.remaining()];
+        Ok(Self {
+            bytes,
+            count,
+            starts,
+        })
+    }
+
+    /// Deserializes the transaction at `index`, or returns `None` if `index` is out of range.
+    pub fn transaction(&mut self, index: usize) -> Result<Option<Transaction>, DecodeError> {
+        if index >= self.count {
+            return Ok(None);
+        }
+        let nearest = index.min(self.starts.len() - 1);
+        let mut reader = Reader::new(&self.bytes[self.starts[nearest]..]);
+        self.starts.reserve(index - nearest);
+        for _ in nearest..index {
+            Transaction::skip(&mut reader)?;
+            self.starts.push(self.bytes.len() - reader.remaining());
+        }
+        Transaction::decode(&mut reader).map(Some)
+    }
+}
+
 fn txids_of(serialized: impl Iterator<Item: AsRef<[u8]>>) -> Vec<Txid> {
     digests(digests(serialized)).map(Txid::from_bytes).collect()
 }
@@ -213,6 +253,11 @@ mod tests {
                 }
             }
             prop_assert_eq!(Block::transaction_at(&bytes, sizes.len()), Ok(None));
+            let mut raw = RawBlock::new(bytes).unwrap();
+            let count = sizes.len();
+            for index in [count / 2].into_iter().chain(0..=count).chain((0..count).rev()) {
+                prop_assert_eq!(raw.transaction(index), Ok(block.transactions.get(index).cloned()));
+            }
         }
     }
 }

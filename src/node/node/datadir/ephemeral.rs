@@ -11,7 +11,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::os::files::create_private_dir_all;
+use quarry_core::os::files::{create_private_dir_all, skip_syncs_in};
 
 use super::erase::is_directory;
 use super::{DataDir, NetworkDir};
@@ -119,7 +119,8 @@ impl Ephemeral {
     }
 
     /// Creates and locks the directory that [`DataDir::ephemeral`] returns, and empties it of
-    /// anything that a dead node left. The log of that node is kept.
+    /// anything that a dead node left. The log of that node is kept. This process does not fsync the
+    /// files that it writes there.
     ///
     /// # Errors
     /// Another ephemeral node is using the directory, or an I/O error.
@@ -134,6 +135,7 @@ impl Ephemeral {
                 fs::remove_file(entry.path())?;
             }
         }
+        skip_syncs_in(&ephemeral.path)?;
         Ok(ephemeral)
     }
 

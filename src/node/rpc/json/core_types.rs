@@ -4,6 +4,7 @@
 //! Quarry has no witnesses, so `strippedsize` equals `size`, `weight` is four times `size`, and
 //! `hash` equals `txid`.
 
+use data_encoding::HEXLOWER;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{
     Amount, Block, Coin, CompactTarget, Encode, Script, Transaction, TxIn, TxOut, Txid,
@@ -113,7 +114,7 @@ fn coinbase_summary(coinbase: &Transaction) -> Option<CoinbaseSummary> {
         version: coinbase.version.cast_unsigned(),
         locktime: coinbase.lock_time,
         sequence: input.sequence,
-        coinbase: hex::encode(input.script_sig.as_bytes()),
+        coinbase: HEXLOWER.encode(input.script_sig.as_bytes()),
     })
 }
 
@@ -169,7 +170,7 @@ pub(crate) fn transaction(rendered: &TxView<'_>, version: u8) -> DecodedTransact
 pub(crate) fn raw_transaction(rendered: &TxView<'_>, version: u8) -> GetRawTransaction {
     GetRawTransaction {
         decoded: transaction(rendered, version),
-        hex: hex::encode(rendered.tx.to_bytes()),
+        hex: HEXLOWER.encode(&rendered.tx.to_bytes()),
         in_active_chain: None,
         blockhash: None,
         confirmations: None,
@@ -199,7 +200,7 @@ pub(crate) fn fee(tx: &Transaction, spent: &[Coin]) -> Option<Amount> {
 }
 
 fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, version: u8) -> DecodedInput {
-    let script = hex::encode(input.script_sig.as_bytes());
+    let script = HEXLOWER.encode(input.script_sig.as_bytes());
     if tx.is_coinbase() {
         return DecodedInput::Coinbase {
             coinbase: script,
@@ -234,12 +235,12 @@ fn output_value(output: &TxOut) -> OutputValue {
 /// The `scriptPubKey` object.
 pub(crate) fn script_pubkey(script: &Script, version: u8) -> ScriptPubKey {
     let bytes = script.as_bytes();
-    let hex = hex::encode(bytes);
+    let hex = HEXLOWER.encode(bytes);
     let address = script.as_p2pkh().map(|hash| Address::new(hash, version));
     let address = address.map(|address| address.to_string());
     // Bitcoin's genesis output is P2PK, the only non-P2PKH output that can be in the chain.
     let bare_key = match bytes {
-        [65, key @ .., 0xac] | [33, key @ .., 0xac] => Some(hex::encode(key)),
+        [65, key @ .., 0xac] | [33, key @ .., 0xac] => Some(HEXLOWER.encode(key)),
         _ => None,
     };
     let (kind, descriptor) = match (&address, bare_key) {

@@ -2,6 +2,7 @@
 
 use bitcoin::opcodes::all::{OP_CHECKSIGADD, OP_CLTV, OP_CSV, OP_INVALIDOPCODE};
 use bitcoin::script::{Instruction, Script};
+use data_encoding::HEXLOWER;
 use itertools::Itertools;
 use quarry_core::keys::SIGHASH_ALL;
 
@@ -21,9 +22,9 @@ fn word(instruction: Instruction<'_>, is_input: bool) -> String {
     match instruction {
         Instruction::PushBytes(data) => match data.as_bytes() {
             [signature @ .., SIGHASH_ALL] if is_input && signature.starts_with(&[0x30]) => {
-                format!("{}[ALL]", hex::encode(signature))
+                format!("{}[ALL]", HEXLOWER.encode(signature))
             }
-            data => hex::encode(data),
+            data => HEXLOWER.encode(data),
         },
         Instruction::Op(OP_CLTV) => "OP_CHECKLOCKTIMEVERIFY".to_owned(),
         Instruction::Op(OP_CSV) => "OP_CHECKSEQUENCEVERIFY".to_owned(),

@@ -6,17 +6,16 @@ use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, Encode, OutPoint, Txid};
 use quarry_core::util::input::trim;
+use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
 use crate::mempool::{EntryInfo, ImportOptions, MempoolInfo, OrphanInfo};
 use crate::rpc::error::{RpcError, code, db_read, stopped};
-use crate::rpc::json::amount::{amount, signed_amount};
+use crate::rpc::json::amount::signed_amount;
 use crate::rpc::json::core_types::WEIGHT;
 use crate::rpc::results::{DecimalAmount, GetMempoolInfo, SpenderEntry};
 use crate::rpc::schema::arguments::Arguments;
-use crate::rpc::schema::method::{
-    Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
-};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 const VERBOSE: &str = "true for an object of entries keyed by txid, false for an array of txids";
 const ENTRIES_RESULT: &str = "[\"txid\", ...] (array), or {\"<txid>\": {...}, ...} (object)";
@@ -233,7 +232,7 @@ fn getrawmempool(call: &Call<'_>) -> RpcResult {
     if is_verbose {
         listed(call, &mempool.entries_blocking(), true)
     } else {
-        Ok(json!(mempool.ids_blocking()))
+        call.typed_result(&mempool.ids_blocking())
     }
 }
 
@@ -278,10 +277,14 @@ fn listed(call: &Call<'_>, entries: &[EntryInfo], is_verbose: bool) -> RpcResult
         return Ok(entries.iter().map(|entry| json!(entry.txid)).collect());
     }
     let unbroadcast = call.context.mempool.with_unbroadcast(HashSet::clone);
-    let member =
-        |entry: &EntryInfo| format!("\"{}\":{}", entry.txid, describe(entry, &unbroadcast));
-    let members = join_with_commas(entries.iter().map(member));
-    call.raw_result(wrap_in_place("{", members, "}"))
+    let members = entries
+        .iter()
+        .map(|entry| (entry.txid, describe(entry, &unbroadcast)));
+    let mut serializer = serde_json::Serializer::new(Vec::new());
+    serializer
+        .collect_map(members)
+        .map_err(RpcError::internal)?;
+    call.raw_result(String::from_utf8(serializer.into_inner()).map_err(RpcError::internal)?)
 }
 
 fn getmempoolancestors(call: &Call<'_>) -> RpcResult {
@@ -303,10 +306,8 @@ fn getmempoolentry(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let entry = call.context.mempool.entry_blocking(txid);
     let entry = entry.ok_or_else(not_in_mempool)?;
-    Ok(call
-        .context
-        .mempool
-        .with_unbroadcast(|unbroadcast| describe(&entry, unbroadcast)))
+    let mempool = &call.context.mempool;
+    call.typed_result(&mempool.with_unbroadcast(|unbroadcast| describe(&entry, unbroadcast)))
 }
 
 fn not_in_mempool() -> RpcError {
@@ -442,28 +443,57 @@ fn importmempool(call: &Call<'_>) -> RpcResult {
     }
 }
 
-fn describe(entry: &EntryInfo, unbroadcast: &HashSet<Txid>) -> Value {
-    json!({
-        "vsize": entry.size,
-        "weight": entry.size.saturating_mul(4),
-        "time": entry.time,
-        "height": entry.height,
-        "descendantcount": entry.descendants.count,
-        "descendantsize": entry.descendants.size,
-        "ancestorcount": entry.ancestors.count,
-        "ancestorsize": entry.ancestors.size,
-        "wtxid": entry.txid,
-        "fees": {
-            "base": amount(entry.fee),
-            "modified": signed_amount(i128::from(entry.fee.units()) + i128::from(entry.priority)),
-            "ancestor": signed_amount(entry.ancestors.fee),
-            "descendant": signed_amount(entry.descendants.fee),
+/// The result of `getmempoolentry`.
+#[derive(Serialize)]
+struct Described<'a> {
+    vsize: u64,
+    weight: u64,
+    time: u64,
+    height: u32,
+    descendantcount: u64,
+    descendantsize: u64,
+    ancestorcount: u64,
+    ancestorsize: u64,
+    wtxid: Txid,
+    fees: Fees,
+    depends: &'a [Txid],
+    spentby: &'a [Txid],
+    #[serde(rename = "bip125-replaceable")]
+    bip125_replaceable: bool,
+    unbroadcast: bool,
+}
+
+/// Numbers of coins. A fee delta can make all but `base` negative.
+#[derive(Serialize)]
+struct Fees {
+    base: DecimalAmount,
+    modified: Value,
+    ancestor: Value,
+    descendant: Value,
+}
+
+fn describe<'a>(entry: &'a EntryInfo, unbroadcast: &HashSet<Txid>) -> Described<'a> {
+    Described {
+        vsize: entry.size,
+        weight: entry.size.saturating_mul(4),
+        time: entry.time,
+        height: entry.height,
+        descendantcount: entry.descendants.count,
+        descendantsize: entry.descendants.size,
+        ancestorcount: entry.ancestors.count,
+        ancestorsize: entry.ancestors.size,
+        wtxid: entry.txid,
+        fees: Fees {
+            base: DecimalAmount(entry.fee),
+            modified: signed_amount(i128::from(entry.fee.units()) + i128::from(entry.priority)),
+            ancestor: signed_amount(entry.ancestors.fee),
+            descendant: signed_amount(entry.descendants.fee),
         },
-        "depends": entry.depends,
-        "spentby": entry.spent_by,
-        "bip125-replaceable": true,
-        "unbroadcast": unbroadcast.contains(&entry.txid),
-    })
+        depends: &entry.depends,
+        spentby: &entry.spent_by,
+        bip125_replaceable: true,
+        unbroadcast: unbroadcast.contains(&entry.txid),
+    }
 }
 
 /// Formats satoshis as coins.

@@ -6,6 +6,8 @@ use std::future::{Future, pending};
 use std::sync::Arc;
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
+use serde::Serialize;
 use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::time::sleep;
@@ -53,6 +55,20 @@ impl Call<'_> {
     pub(crate) fn raw_result(&self, json: String) -> RpcResult {
         self.raw_json.set(Some(json));
         Ok(Value::Null)
+    }
+
+    /// Serializes a large result directly; see [`Self::raw_result`].
+    pub(crate) fn typed_result(&self, result: &impl Serialize) -> RpcResult {
+        self.raw_result(serde_json::to_string(result).map_err(RpcError::internal)?)
+    }
+
+    /// Returns `bytes` as a hexadecimal string, which needs no search for characters to escape.
+    pub(crate) fn hex_result(&self, bytes: &[u8]) -> RpcResult {
+        // The rest of the response is added in place.
+        let mut text = String::with_capacity(2 * bytes.len() + 128);
+        text.push('"');
+        HEXLOWER.encode_append(bytes, &mut text);
+        self.raw_result(text + "\"")
     }
 
     /// Checks for cancellation. Long-running handlers call this periodically.

@@ -9,12 +9,13 @@ mod snapshot;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 pub(crate) use active_blocks::StoredBlock;
 pub use addresses::HistoryEntry;
+use quarry_core::os::files::needs_sync;
 use quarry_core::primitives::{
-    Block, BlockHash, BlockUndo, ChainId, Coin, CoinStats, Decode, OutPoint, PubkeyHash,
+    Block, BlockHash, BlockUndo, ChainId, Coin, CoinStats, Decode, OutPoint, PubkeyHash, RawBlock,
     Transaction, Txid,
 };
 use quarry_core::util::log;
@@ -71,6 +72,11 @@ pub struct Store {
     write_buffers: Option<WriteBuffers>,
     /// The error that was passed to [`Store::refuse_writes`].
     read_failure: OnceLock<String>,
+    /// False for the database of an ephemeral node, whose write-ahead log is never fsynced.
+    needs_sync: bool,
+    /// The block in which a transaction was last looked up, because indexers read a block's
+    /// transactions one after another. Its hash determines its content, so it never becomes stale.
+    last_body: Mutex<Option<(BlockHash, RawBlock)>>,
 }
 
 impl Store {
@@ -93,6 +99,7 @@ impl Store {
             .map_err(|error| StorageError::from_open(error, path))?;
         let store = Self {
             write_buffers,
+            needs_sync: needs_sync(path),
             ..Self::from_db(db, path)
         };
         store.resize_buffers();
@@ -238,7 +245,7 @@ impl Store {
         self.check_readable()?;
         self.resize_buffers();
         let mut options = WriteOptions::default();
-        options.set_sync(durability == Durability::Synced);
+        options.set_sync(durability == Durability::Synced && self.needs_sync);
         Ok(self.db.write_opt(batch.finish(), &options)?)
     }
 
@@ -247,7 +254,7 @@ impl Store {
     /// # Errors
     /// Fails if the database cannot be read or written.
     pub fn sync(&self) -> Result<(), StorageError> {
-        Ok(self.db.flush_wal(true)?)
+        Ok(self.db.flush_wal(self.needs_sync)?)
     }
 
     /// Flushes all memtables to SST files. Called at shutdown, so that the next startup has no WAL
@@ -390,11 +397,23 @@ impl Store {
         hash: &BlockHash,
         index: usize,
     ) -> Result<Option<Transaction>, StorageError> {
+        let undecodable =
+            |error| StorageError::undecodable(column::BODIES, hash.as_bytes(), &error);
+        let last_body = || {
+            self.last_body
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+        };
+        if let Some((_, body)) = last_body().as_mut().filter(|(last, _)| last == hash) {
+            return body.transaction(index).map_err(undecodable);
+        }
         let Some(bytes) = self.raw_body(hash)? else {
             return Ok(None);
         };
-        Block::transaction_at(&bytes, index)
-            .map_err(|error| StorageError::undecodable(column::BODIES, hash.as_bytes(), &error))
+        let mut body = RawBlock::new(bytes).map_err(undecodable)?;
+        let found = body.transaction(index).map_err(undecodable);
+        *last_body() = Some((*hash, body));
+        found
     }
 
     /// Reads a block with its txids and serialized size.

@@ -434,6 +434,8 @@ impl Store {
             snapshot: None,
             write_buffers: None,
             read_failure: OnceLock::new(),
+            needs_sync: true,
+            last_body: Default::default(),
             path: path.to_owned(),
         }
     }

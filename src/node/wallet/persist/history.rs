@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use itertools::Itertools;
-use quarry_core::os::files::{AtomicFile, Readers};
+use quarry_core::os::files::{AtomicFile, Readers, needs_sync, sync_data};
 use quarry_core::primitives::{ChainId, Decode, Encode, PubkeyHash, Transaction, Txid, sha256};
 use quarry_core::util::log;
 use serde::{Deserialize, Serialize};
@@ -128,7 +128,7 @@ impl History {
     pub(crate) fn sync(&self) -> Result<u64, WalletError> {
         let synced = self.open_at(0)?.map_or(Ok(0), |file| {
             let size = file.metadata()?.len();
-            file.sync_data().map(|()| size)
+            sync_data(&file, &self.path).map(|()| size)
         });
         synced.map_err(|source| io::io_error("write", &self.path, source))
     }
@@ -173,7 +173,10 @@ impl History {
             write_line(&mut bytes, &self.wallet, &line);
         }
         let written = match self.open(OpenOptions::new().read(true).append(true))? {
-            Some(file) => append_to(file, &bytes, records.iter().any(|it| it.abandoned)),
+            Some(file) => {
+                let fsync = records.iter().any(|it| it.abandoned) && needs_sync(&self.path);
+                append_to(file, &bytes, fsync)
+            }
             None => quarry_core::os::files::write_atomic(&self.path, &bytes, Readers::Owner),
         };
         written.map_err(|source| io::io_error("write", &self.path, source))

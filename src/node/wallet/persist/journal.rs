@@ -24,6 +24,7 @@ use std::io::{BufRead, BufReader, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quarry_core::os::files::sync_data;
 use quarry_core::primitives::{ChainId, Encode, PubkeyHash, Transaction, Txid, sha256d};
 use quarry_core::util::log;
 use serde::de::DeserializeOwned;
@@ -425,8 +426,8 @@ impl Journal {
         for entry in &entries {
             write_line(&mut bytes, &self.wallet, entry);
         }
-        let written = file.write_all(&bytes).and_then(|()| file.sync_data());
-        if let Err(source) = written {
+        let written = file.write_all(&bytes);
+        if let Err(source) = written.and_then(|()| sync_data(&file, &self.path)) {
             // Truncate, so that a failed append is not replayed at the next start. If that fails
             // too, report the original error.
             let _ = file.set_len(seen.len());

@@ -136,21 +136,21 @@ fn getblock(call: &Call<'_>) -> RpcResult {
     let hash = info.hash;
     let raw = db_read(reader.raw_block(&hash))?.ok_or_else(not_available)?;
     if verbosity == 0 {
-        return Ok(json!(hex::encode(raw)));
+        return call.hex_result(&raw);
     }
     let block = db_read(Block::from_bytes(&raw))?;
     let tip = &reader.tip();
     let header = core_types::header(reader, &info, tip);
     if verbosity == 1 {
         let txids = block.transactions.iter().map(Transaction::txid).collect();
-        return Ok(json!(core_types::block(header, &block, txids)));
+        return call.typed_result(&core_types::block(header, &block, txids));
     }
     // Only active-chain blocks have undo data, which fees and prevouts require.
     let undo = db_read(reader.undo(&hash))?;
     let spent = undo.as_ref().map(|undo| &undo.spent[..]);
     let (with_prevouts, version) = (verbosity >= 3, reader.spec().address_version);
     let decoded = core_types::block_transactions(&block, spent, with_prevouts, version);
-    Ok(json!(core_types::block(header, &block, decoded)))
+    call.typed_result(&core_types::block(header, &block, decoded))
 }
 
 fn not_available() -> RpcError {

@@ -105,7 +105,7 @@ fn start(call: &Call<'_>) -> RpcResult {
         unspents,
         total_amount: DecimalAmount(total.unwrap_or(Amount::MAX)),
     };
-    call.raw_result(serde_json::to_string(&result).map_err(RpcError::internal)?)
+    call.typed_result(&result)
 }
 
 /// The addresses to scan for. Derivation takes about 50 µs, so each is derived once, and its

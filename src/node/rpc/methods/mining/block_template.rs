@@ -8,8 +8,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use quarry_core::consensus::{ChainSpec, RuleError};
 use quarry_core::primitives::{Block, BlockHash, Encode, PubkeyHash, Txid};
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 use tokio::time::sleep;
 
@@ -29,6 +31,44 @@ const LONG_POLL_TIME: Duration = Duration::from_secs(10 * 60);
 const EXPIRES: u64 = 120;
 /// Weight units per non-witness byte (BIP141).
 const WEIGHT: u64 = 4;
+
+#[derive(Serialize)]
+struct GetBlockTemplate {
+    capabilities: &'static [&'static str],
+    version: i32,
+    rules: &'static [&'static str],
+    vbavailable: Map<String, Value>,
+    vbrequired: u32,
+    previousblockhash: BlockHash,
+    transactions: Vec<TemplateEntry>,
+    coinbaseaux: Map<String, Value>,
+    coinbasevalue: u64,
+    longpollid: String,
+    target: String,
+    mintime: u32,
+    maxtime: u64,
+    mutable: &'static [&'static str],
+    noncerange: &'static str,
+    sigoplimit: u32,
+    sizelimit: u32,
+    weightlimit: u64,
+    curtime: u32,
+    bits: String,
+    height: u32,
+    expires: u64,
+}
+
+#[derive(Serialize)]
+struct TemplateEntry {
+    data: String,
+    txid: Txid,
+    hash: Txid,
+    /// The positions of its parents in the list, counted from 1.
+    depends: Vec<usize>,
+    fee: u64,
+    sigops: u64,
+    weight: u64,
+}
 
 pub(crate) fn getblocktemplate(call: &Call<'_>) -> RpcResult {
     let none = Map::new();
@@ -107,41 +147,46 @@ fn template(call: &Call<'_>) -> RpcResult {
         CoinbaseReserve::external(context.spec()),
     )
     .map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))?;
-    Ok(describe_template(context.spec(), &template, changes, now))
+    call.typed_result(&describe_template(context.spec(), &template, changes, now))
 }
 
-fn describe_template(spec: &ChainSpec, template: &Template, changes: u64, now: u64) -> Value {
+fn describe_template(
+    spec: &ChainSpec,
+    template: &Template,
+    changes: u64,
+    now: u64,
+) -> GetBlockTemplate {
     let (mintime, last) = template.times(spec).into_inner();
     let drift = now.saturating_add(spec.max_future_drift.into());
     let maxtime = drift.min(last.into());
-    json!({
-        "capabilities": ["proposal"],
-        "version": template.version(),
+    GetBlockTemplate {
+        capabilities: &["proposal"],
+        version: template.version(),
         // BIP68, BIP112 and BIP113 are active from genesis on every network.
-        "rules": ["csv"],
-        "vbavailable": {},
-        "vbrequired": 0,
-        "previousblockhash": template.parent(),
-        "transactions": transactions(template),
-        "coinbaseaux": {},
-        "coinbasevalue": template.reward().units(),
-        "longpollid": long_poll_id(&template.parent(), changes),
-        "target": core_types::target(template.bits()),
-        "mintime": mintime,
-        "maxtime": maxtime,
-        "mutable": ["time", "transactions", "prevblock"],
-        "noncerange": "00000000ffffffff",
-        "sigoplimit": spec.max_block_sigops,
-        "sizelimit": spec.max_block_size,
-        "weightlimit": u64::from(spec.max_block_size) * WEIGHT,
-        "curtime": template.time(),
-        "bits": template.bits().to_string(),
-        "height": template.height(),
-        "expires": EXPIRES.min(maxtime.saturating_sub(template.time().into())),
-    })
+        rules: &["csv"],
+        vbavailable: Map::new(),
+        vbrequired: 0,
+        previousblockhash: template.parent(),
+        transactions: transactions(template),
+        coinbaseaux: Map::new(),
+        coinbasevalue: template.reward().units(),
+        longpollid: long_poll_id(&template.parent(), changes),
+        target: core_types::target(template.bits()),
+        mintime,
+        maxtime,
+        mutable: &["time", "transactions", "prevblock"],
+        noncerange: "00000000ffffffff",
+        sigoplimit: spec.max_block_sigops,
+        sizelimit: spec.max_block_size,
+        weightlimit: u64::from(spec.max_block_size) * WEIGHT,
+        curtime: template.time(),
+        bits: template.bits().to_string(),
+        height: template.height(),
+        expires: EXPIRES.min(maxtime.saturating_sub(template.time().into())),
+    }
 }
 
-fn transactions(template: &Template) -> Vec<Value> {
+fn transactions(template: &Template) -> Vec<TemplateEntry> {
     let mut positions: HashMap<Txid, usize> = HashMap::new();
     let mut rendered = Vec::new();
     for (index, entry) in (1..).zip(template.transactions()) {
@@ -152,15 +197,15 @@ fn transactions(template: &Template) -> Vec<Value> {
         depends.sort_unstable();
         depends.dedup();
         positions.insert(entry.txid, index);
-        rendered.push(json!({
-            "data": hex::encode(entry.tx.to_bytes()),
-            "txid": entry.txid,
-            "hash": entry.txid,
-            "depends": depends,
-            "fee": entry.fee.units(),
-            "sigops": entry.sigops,
-            "weight": entry.size * WEIGHT,
-        }));
+        rendered.push(TemplateEntry {
+            data: HEXLOWER.encode(&entry.tx.to_bytes()),
+            txid: entry.txid,
+            hash: entry.txid,
+            depends,
+            fee: entry.fee.units(),
+            sigops: entry.sigops,
+            weight: entry.size * WEIGHT,
+        });
     }
     rendered
 }

@@ -88,7 +88,7 @@ fn getrawtransaction(call: &Call<'_>) -> RpcResult {
         None => find(call, &txid)?,
     };
     if verbosity == 0 {
-        return Ok(json!(hex::encode(found.tx.to_bytes())));
+        return call.hex_result(&found.tx.to_bytes());
     }
     let reader = &found.view;
     let spent = if verbosity >= 2 {
@@ -110,7 +110,7 @@ fn getrawtransaction(call: &Call<'_>) -> RpcResult {
             core_types::put_block_fields(&mut result, &info, &tip);
         }
     }
-    Ok(json!(result))
+    call.typed_result(&result)
 }
 
 /// Searches the chain, then the mempool. Only a miss waits for the mempool thread, because the
@@ -147,6 +147,11 @@ fn find_in_block(call: &Call<'_>, txid: &Txid, hash: BlockHash) -> Result<Found,
     let reader = call.context.view();
     if reader.header_info(&hash).is_none() {
         return Err(RpcError::not_found("Block hash not found"));
+    }
+    // The index covers only the active chain.
+    let indexed = find_at(reader.clone(), txid, None)?;
+    if let Some(found) = indexed.filter(|it| it.location.is_some_and(|(block, _)| block == hash)) {
+        return Ok(found);
     }
     let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
     let block: Block = db_read(reader.block(&hash))?.ok_or_else(not_available)?;
