@@ -36,7 +36,7 @@ fn unsupported_parameter_values_are_rejected() {
         ("estimatesmartfee", json!([6, "quick"]), -8),
         ("estimatesmartfee", json!([6, 1]), -3),
         ("sendrawtransaction", json!(["00", null, "x"]), -3),
-        ("submitblock", json!(["00", 1]), -3),
+        ("submitblock", json!([1]), -3),
         ("generatetoaddress", json!([1, EXTERNAL_ADDRESS, -1]), -8),
         (
             "send",

@@ -94,8 +94,9 @@ pub(crate) static METHODS: &[Method] = &[
             required("hexdata", Kind::Text, "The hex-encoded block"),
             optional(
                 "dummy",
-                Kind::Text,
-                "Quarry: \"batch\" returns before the block is synced to disk. Other values are ignored",
+                Kind::Any,
+                "Quarry: \"batch\" returns before the block is synced to disk. Other values, such as \
+                 BIP22's object, are ignored",
             ),
         ],
         description: "Submits a new block.",

@@ -29,6 +29,18 @@ fn submitted_blocks_and_headers_may_have_trailing_bytes() {
 }
 
 #[test]
+fn submitblock_ignores_the_parameters_of_bip22() {
+    let node = Node::new();
+    for parameters in [json!({}), json!({ "workid": "7" }), json!("text")] {
+        let tip = node.chain.reader().tip().hash;
+        let block = node.chain.block_on(tip, Vec::new(), 0);
+        let result = node.call("submitblock", json!([hex(&block), parameters]));
+        assert_eq!(result, Value::Null);
+        assert_eq!(node.chain.reader().tip().hash, block.hash());
+    }
+}
+
+#[test]
 fn rejected_blocks_and_headers_name_the_reason_of_bitcoin_core() {
     let node = Node::new();
     let tip = node.chain.extend(1)[0].hash();
