@@ -7,7 +7,7 @@ use quarry_core::primitives::{Coin, OutPoint, Txid, coins_of};
 
 use super::batch::Batch;
 use super::handle::{Accepted, PackageResult};
-use super::{verify_once, view};
+use super::view;
 use crate::chain::{ChainHandle, Clock};
 use crate::mempool::admission::ChainView;
 use crate::mempool::entry::{AdmissionKind, Arrival, Candidate};
@@ -81,11 +81,11 @@ impl Acceptor<'_> {
         match &batch.scripts[index] {
             Some(result) => result.clone()?,
             // The first pass rejected this transaction, but the mempool or chain has changed since.
-            None => verify_once(
-                self.chain.signature_cache(),
-                candidate.txid,
-                candidate.script_checks(),
-            )?,
+            None => {
+                let checks = vec![(candidate.txid, candidate.script_checks())];
+                let results = self.chain.signature_cache().verify_all(checks);
+                results.into_iter().collect::<Result<(), _>>()?;
+            }
         }
         candidate.check_max_fee_rate(batch.items[index].arrival.max_fee_rate)
     }

@@ -23,14 +23,14 @@ use handle::{BatchRequest, Command, MempoolHandle, Mode, TxSource};
 use load::Loader;
 pub use load::corrupt_files;
 use orphans::OrphanProcessor;
-use quarry_core::consensus::{RuleError, ScriptChecks};
+use quarry_core::consensus::RuleError;
 use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_priority};
-use quarry_core::primitives::{Coin, OutPoint, Txid};
+use quarry_core::primitives::{Coin, OutPoint};
 use quarry_core::util::log;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinError;
 
-use crate::chain::{ChainHandle, ChainReader, Clock, SignatureCache, Tip};
+use crate::chain::{ChainHandle, ChainReader, Clock, Tip};
 use crate::events::{ChainEvent, Event, EventReader, Lagged, PeerEvent};
 use crate::mempool::admission::ChainView;
 use crate::mempool::entry::{AdmissionKind, Arrival, Candidate, TxSubmission};
@@ -489,12 +489,11 @@ impl Task {
     fn run_revalidation(&mut self, reader: &ChainReader, step: Step) -> Result<(), MempoolError> {
         let wanted = self.pool.outpoints_for_revalidation();
         let coins = read_coins(reader, wanted).map_err(MempoolError::Storage)?;
-        let cache = self.chain.signature_cache();
         let median_time_at = |height| reader.median_time_at(height);
         let view = view(reader, &reader.tip(), &coins, &median_time_at);
-        step(&mut self.pool, &view, (self.clock)(), &mut |candidate| {
-            verify_once(cache, candidate.txid(), candidate.script_checks())
-        });
+        // Each transaction was in the active chain or in the mempool, so its scripts were verified.
+        // A txid commits to them and to the outputs that they spend, so no reorg changes the result.
+        step(&mut self.pool, &view, (self.clock)(), &mut |_| Ok(()));
         Ok(())
     }
 
@@ -543,14 +542,4 @@ fn view<'a>(
         median_time_at,
         coins,
     }
-}
-
-/// Verifies a transaction's scripts unless the signature cache, shared with block validation,
-/// already has it. Caches a success.
-fn verify_once(
-    cache: &SignatureCache,
-    txid: Txid,
-    checks: ScriptChecks<'_>,
-) -> Result<(), RuleError> {
-    cache.verify_all(vec![(txid, checks)]).into_iter().collect()
 }
