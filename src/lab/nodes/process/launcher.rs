@@ -36,9 +36,16 @@ const CONTROLLED: [&str; 5] = ["allow-peer", "link", "hash-rate", "peer", "bootn
 /// In a lab with more nodes, all threads of a node get the priority of its chain thread. Otherwise
 /// each block would wait for the network threads of all nodes, and so would the lab itself.
 const MAX_FOREGROUND_NODES: usize = 64;
-/// Variables that make a small node smaller: glibc keeps one arena instead of one per thread, and
-/// mimalloc releases the free pages of a thread that exits.
-const ALLOCATOR_OPTIONS: [&str; 2] = ["MALLOC_ARENA_MAX", "MIMALLOC_ABANDONED_PAGE_PURGE"];
+/// Variables that make a small node smaller.
+const ALLOCATOR_OPTIONS: [(&str, &str); 3] = [
+    // glibc keeps one arena instead of one per thread.
+    ("MALLOC_ARENA_MAX", "1"),
+    // mimalloc releases the free pages of a thread that exits.
+    ("MIMALLOC_ABANDONED_PAGE_PURGE", "1"),
+    // It releases other pages at once, because a delayed release waits for a later allocation,
+    // which an idle thread never makes.
+    ("MIMALLOC_PURGE_DELAY", "0"),
+];
 
 /// What `--fresh` deletes. A class and the other labs of a data directory have separate chains in
 /// the same `node-N` directories.
@@ -233,8 +240,8 @@ impl Launcher {
                 command.env_remove(name);
             }
         }
-        for name in ALLOCATOR_OPTIONS {
-            command.env(name, env::var_os(name).unwrap_or_else(|| "1".into()));
+        for (name, value) in ALLOCATOR_OPTIONS {
+            command.env(name, env::var_os(name).unwrap_or_else(|| value.into()));
         }
         command.args(["network", "node", "--no-mdns", "--allow-peer", "none"]);
         command.arg("--datadir").arg(datadir.path());
