@@ -236,9 +236,9 @@ fn low_resource_limits_work_or_are_reported() {
         }
         datadir.assert_consistent("after a low open file limit");
     }
-    // The kernel cannot even map the unoptimised program into 64 MiB.
-    let skipped_limits = usize::from(cfg!(debug_assertions));
-    for mib in &[64_u64, 128, 256, 1024, 4096][skipped_limits..] {
+    // The unoptimised program's code leaves no room for its stack in 128 MiB.
+    let too_small = if cfg!(debug_assertions) { 2 } else { 0 };
+    for mib in &[64_u64, 128, 256, 1024, 4096][too_small..] {
         let limit = format!("--as={}", mib << 20);
         let words = [
             "memory",

@@ -9,7 +9,7 @@ use std::env;
 use std::future::Future;
 use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr};
-use std::process::{Command, exit};
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use libp2p::PeerId;
@@ -117,7 +117,9 @@ fn inside<F: Future<Output = ()>>(index: &str, body: impl FnOnce(TestEnv) -> F) 
         logs,
     }));
     drop(runtime);
-    exit(PASSED);
+    // `_exit` skips RocksDB's static destructors, which would abort a thread that is still closing
+    // its database.
+    signal_hook::low_level::exit(PASSED);
 }
 
 fn outside(name: &str) {
