@@ -141,8 +141,8 @@ impl Block {
     }
 }
 
-/// A serialized block that remembers where its transactions start, as far as it has been read. It
-/// makes repeated calls of [`Block::transaction_at`] cheap.
+/// A serialized block that remembers where its transactions start, as far as it has been read. For
+/// several transactions, it is faster than [`Block::transaction_at`].
 #[derive(Debug)]
 pub struct RawBlock {
     bytes: Vec<u8>,

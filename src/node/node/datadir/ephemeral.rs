@@ -119,8 +119,8 @@ impl Ephemeral {
     }
 
     /// Creates and locks the directory that [`DataDir::ephemeral`] returns, and empties it of
-    /// anything that a dead node left. The log of that node is kept. This process does not fsync the
-    /// files that it writes there.
+    /// anything that a dead node left. The log of that node is kept. From then on, this process does
+    /// not fsync the blocks and wallets that it writes there.
     ///
     /// # Errors
     /// Another ephemeral node is using the directory, or an I/O error.
