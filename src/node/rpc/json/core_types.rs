@@ -9,6 +9,7 @@ use quarry_core::keys::Address;
 use quarry_core::primitives::{
     Amount, Block, Coin, CompactTarget, Encode, Script, Transaction, TxIn, TxOut, Txid,
 };
+use serde::{Serialize, Serializer};
 
 use super::script_asm::asm;
 use crate::chain::{ChainReader, HeaderInfo, Tip};
@@ -80,32 +81,38 @@ pub(crate) fn block<T>(header: GetBlockHeader, block: &Block, tx: Vec<T>) -> Get
     }
 }
 
-/// The decoded transactions of a block. `spent` holds the coins that the block spends, in block
+/// A transaction that is decoded only while it is serialized, so that a block's reply holds one
+/// decoded transaction at a time.
+pub(crate) struct BlockTransaction<'a> {
+    view: TxView<'a>,
+    version: u8,
+}
+
+impl Serialize for BlockTransaction<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        raw_transaction(&self.view, self.version).serialize(serializer)
+    }
+}
+
+/// The transactions of a verbose block. `spent` holds the coins that the block spends, in block
 /// order, if undo data is available.
-pub(crate) fn block_transactions(
-    block: &Block,
-    spent: Option<&[Coin]>,
+pub(crate) fn block_transactions<'a>(
+    block: &'a Block,
+    mut spent: Option<&'a [Coin]>,
     with_prevouts: bool,
     version: u8,
-) -> Vec<GetRawTransaction> {
-    let mut spent = spent.map(<[Coin]>::iter);
-    let decode = |tx: &Transaction| {
-        let coins: Option<Vec<Coin>> = if tx.is_coinbase() {
-            None
-        } else {
-            spent
-                .as_mut()
-                .map(|spent| spent.take(tx.inputs.len()).copied().collect())
-        };
-        let rendered = TxView {
+) -> Vec<BlockTransaction<'a>> {
+    let with_coins = |tx: &'a Transaction| {
+        let rest = spent.as_mut().filter(|_| !tx.is_coinbase());
+        let view = TxView {
             tx,
             txid: tx.txid(),
-            spent: coins.as_deref(),
+            spent: rest.and_then(|rest| rest.split_off(..tx.inputs.len())),
             with_prevouts,
         };
-        raw_transaction(&rendered, version)
+        BlockTransaction { view, version }
     };
-    block.transactions.iter().map(decode).collect()
+    block.transactions.iter().map(with_coins).collect()
 }
 
 fn coinbase_summary(coinbase: &Transaction) -> Option<CoinbaseSummary> {

@@ -59,7 +59,14 @@ impl Call<'_> {
 
     /// Serializes a large result directly; see [`Self::raw_result`].
     pub(crate) fn typed_result(&self, result: &impl Serialize) -> RpcResult {
-        self.raw_result(serde_json::to_string(result).map_err(RpcError::internal)?)
+        self.sized_result(result, 128)
+    }
+
+    /// The same for a result of at most about `bytes`, whose buffer is then not copied as it grows.
+    pub(crate) fn sized_result(&self, result: &impl Serialize, bytes: usize) -> RpcResult {
+        let mut json = Vec::with_capacity(bytes);
+        serde_json::to_writer(&mut json, result).map_err(RpcError::internal)?;
+        self.raw_result(String::from_utf8(json).map_err(RpcError::internal)?)
     }
 
     /// Returns `bytes` as a hexadecimal string, which needs no search for characters to escape.

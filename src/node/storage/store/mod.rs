@@ -407,6 +407,8 @@ impl Store {
         if let Some((_, body)) = last_body().as_mut().filter(|(last, _)| last == hash) {
             return body.transaction(index).map_err(undecodable);
         }
+        // The next block can then reuse this one's memory.
+        *last_body() = None;
         let Some(bytes) = self.raw_body(hash)? else {
             return Ok(None);
         };

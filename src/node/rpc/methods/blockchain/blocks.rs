@@ -150,7 +150,8 @@ fn getblock(call: &Call<'_>) -> RpcResult {
     let spent = undo.as_ref().map(|undo| &undo.spent[..]);
     let (with_prevouts, version) = (verbosity >= 3, reader.spec().address_version);
     let decoded = core_types::block_transactions(&block, spent, with_prevouts, version);
-    call.typed_result(&core_types::block(header, &block, decoded))
+    // The JSON of a payment has about ten times its size.
+    call.sized_result(&core_types::block(header, &block, decoded), 12 * raw.len())
 }
 
 fn not_available() -> RpcError {

@@ -31,6 +31,8 @@ const LONG_POLL_TIME: Duration = Duration::from_secs(10 * 60);
 const EXPIRES: u64 = 120;
 /// Weight units per non-witness byte (BIP141).
 const WEIGHT: u64 = 4;
+/// Room in the reply for the fields of a transaction besides its `data`.
+const OTHER_FIELDS_BYTES: usize = 256;
 
 #[derive(Serialize)]
 struct GetBlockTemplate {
@@ -147,7 +149,10 @@ fn template(call: &Call<'_>) -> RpcResult {
         CoinbaseReserve::external(context.spec()),
     )
     .map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))?;
-    call.typed_result(&describe_template(context.spec(), &template, changes, now))
+    let result = describe_template(context.spec(), &template, changes, now);
+    let entries = result.transactions.iter();
+    let bytes: usize = entries.map(|it| it.data.len() + OTHER_FIELDS_BYTES).sum();
+    call.sized_result(&result, bytes + OTHER_FIELDS_BYTES)
 }
 
 fn describe_template(
@@ -187,8 +192,9 @@ fn describe_template(
 }
 
 fn transactions(template: &Template) -> Vec<TemplateEntry> {
-    let mut positions: HashMap<Txid, usize> = HashMap::new();
-    let mut rendered = Vec::new();
+    let count = template.transactions().len();
+    let mut positions: HashMap<Txid, usize> = HashMap::with_capacity(count);
+    let mut rendered = Vec::with_capacity(count);
     for (index, entry) in (1..).zip(template.transactions()) {
         let inputs = entry.tx.inputs.iter();
         let mut depends: Vec<usize> = inputs
