@@ -75,8 +75,9 @@ pub struct Store {
     /// False for the database of an ephemeral node, whose write-ahead log is never fsynced.
     needs_sync: bool,
     /// The block in which a transaction was last looked up, because indexers read a block's
-    /// transactions one after another. Its hash determines its content, so it never becomes stale.
-    last_body: Mutex<Option<(BlockHash, RawBlock)>>,
+    /// transactions one after another. Its content is kept from the second lookup on, since that
+    /// would slow down random ones. The hash determines the content, so it never becomes stale.
+    last_body: Mutex<Option<(BlockHash, Option<RawBlock>)>>,
 }
 
 impl Store {
@@ -404,17 +405,21 @@ impl Store {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
         };
-        if let Some((_, body)) = last_body().as_mut().filter(|(last, _)| last == hash) {
-            return body.transaction(index).map_err(undecodable);
-        }
-        // The next block can then reuse this one's memory.
-        *last_body() = None;
+        let is_repeated = match &mut *last_body() {
+            Some((last, Some(body))) if last == hash => {
+                return body.transaction(index).map_err(undecodable);
+            }
+            other => other.replace((*hash, None)).is_some_and(|it| it.0 == *hash),
+        };
         let Some(bytes) = self.raw_body(hash)? else {
             return Ok(None);
         };
+        if !is_repeated {
+            return Block::transaction_at(&bytes, index).map_err(undecodable);
+        }
         let mut body = RawBlock::new(bytes).map_err(undecodable)?;
         let found = body.transaction(index).map_err(undecodable);
-        *last_body() = Some((*hash, body));
+        *last_body() = Some((*hash, Some(body)));
         found
     }
 
