@@ -109,6 +109,16 @@ fn gift_on_a_losing_branch_is_replaced_once_also_in_a_roster_of_the_last_release
 }
 
 #[test]
+fn student_can_pay_at_once_although_the_gift_spends_unconfirmed_change() {
+    let lab = Lab::start(&format!("--class --latency 500ms {SMALL}"));
+    for (node, name) in [(2, "Ada"), (3, "Ben"), (4, "Cy")] {
+        let action = json!({ "action": "pay", "from": node, "to": 1, "amount": 1 });
+        let paid = Student::join(&lab, name).act(&lab, action);
+        assert!(paid["txid"].is_string(), "{name}: {paid}");
+    }
+}
+
+#[test]
 fn payments_pass_a_frozen_node_and_a_fee_bump_reverses_and_adds_none() {
     let lab = Lab::start(&format!("--class {SMALL}"));
     let [ada, ben, _] = ["Ada", "Ben", "Cy"].map(|name| Student::join(&lab, name));

@@ -245,10 +245,27 @@ impl StudentNodes {
         };
         let txid = self.pay_if(&payment, record)?.txid;
         // The student has the coins when the join returns. If this fails, they arrive over a link.
-        let _ = (payer.get::<String>("getrawtransaction", json!([txid]))).and_then(|data| {
-            (self.cluster().client(&node.into())?).call("sendrawtransaction", json!([data, 0]))
-        });
+        let _ = txid.map(|txid| self.submit_with_ancestors(&payer, txid, node));
         Ok(txid)
+    }
+
+    /// Copies a transaction from the payer's mempool to a student's. A gift can spend the change of
+    /// earlier ones, which a node that has just joined may not have downloaded yet.
+    fn submit_with_ancestors(
+        &self,
+        payer: &NodeClient,
+        txid: Txid,
+        node: usize,
+    ) -> Result<(), LabError> {
+        let student = self.cluster().client(&node.into())?;
+        // This call fails if a miner has just confirmed the transaction.
+        let ancestors: Vec<Txid> =
+            (payer.get("getmempoolancestors", json!([txid]))).unwrap_or_default();
+        for txid in ancestors.into_iter().chain([txid]) {
+            let data: String = payer.get("getrawtransaction", json!([txid]))?;
+            student.call("sendrawtransaction", json!([data, 0]))?;
+        }
+        Ok(())
     }
 
     /// Lets the payer mine blocks with these gifts alone. Other payments must stay unconfirmed,
