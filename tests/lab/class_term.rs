@@ -127,7 +127,9 @@ fn payments_pass_a_frozen_node_and_a_fee_bump_reverses_and_adds_none() {
         ada.request(&lab, "api/action", Some(&action)).1
     };
     let first = pay(3, 0.01, &Value::Null);
+    assert!(first["txid"].is_string(), "{first}");
     let bumped = pay(3, 0.02, &first["txid"]);
+    assert!(bumped["txid"].is_string(), "{bumped}");
     let pid = lab.column("pid")[3].to_string();
     let signal = |name: &str| test_support::harness::signal(&pid, name);
     signal("-STOP");

@@ -6,7 +6,6 @@ use std::iter;
 
 use indexmap::IndexSet;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
-use quarry_sim::model::action::Payment;
 use quarry_sim::model::event::Event;
 use serde::Serialize;
 
@@ -242,16 +241,6 @@ impl Ledger {
 
     pub(super) fn balance(&self, node: usize) -> Option<&Balance> {
         self.nodes.get(&node)?.balance.as_ref()
-    }
-
-    /// Whether a payment only raises the fee of the one that it replaces: it names a fee, and has
-    /// the same recipient, which is `to`, and the same amount.
-    pub(super) fn is_fee_bump(&self, payment: &Payment, to: Option<usize>) -> bool {
-        let txid = (payment.double_spend.as_ref()).and_then(|txid| txid.trim().parse().ok());
-        let earlier = txid.and_then(|txid| self.transactions.values.get(&txid)?.terms.as_ref());
-        let amount = payment.amount.0.to_decimal_string8();
-        payment.fee.is_some()
-            && earlier.is_some_and(|own| Some(own.to) == to && own.amount == amount)
     }
 
     /// The blocks of a node's chain, the newest first.

@@ -143,8 +143,7 @@ impl Student {
         let nodes = state.network()?.nodes.clone();
         let node = state.member(self.id).map(|member| member.node);
         let resolve = |node: &_| nodes.resolve(node).ok();
-        let ledger = &state.network()?.ledger;
-        let is_fee_bump = |own: &Payment| ledger.is_fee_bump(own, nodes.resolve(&own.to).ok());
+        let is_fee_bump = |own: &Payment| nodes.is_fee_bump(own);
         let attacks = state.allows_attacks();
         let permitted = permissions::check(action, node, attacks, is_fee_bump, resolve)?;
         let is_fee_bump = matches!(permitted, Permitted::Pay(payment) if is_fee_bump(payment));

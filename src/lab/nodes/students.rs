@@ -283,6 +283,20 @@ impl StudentNodes {
         Ok(())
     }
 
+    /// Whether a payment only raises the fee of the one that it replaces: it names a fee, and has
+    /// the same recipient and the same amount. A class's ledger may not have that payment yet.
+    pub(crate) fn is_fee_bump(&self, payment: &Payment) -> bool {
+        let (Some(earlier), Some(_), Ok(to)) = (
+            &payment.double_spend,
+            payment.fee,
+            self.resolve(&payment.to),
+        ) else {
+            return false;
+        };
+        (lock(&self.0.payments).find(earlier))
+            .is_ok_and(|made| (made.recipient, made.amount) == (to, payment.amount.0))
+    }
+
     /// Pays from the coins that the sender has. A fee bump must reverse no other payment.
     pub(crate) fn pay(&self, payment: &Payment, is_fee_bump: bool) -> Result<Outcome, LabError> {
         let bumped = payment.double_spend.as_ref().filter(|_| is_fee_bump);
