@@ -13,7 +13,8 @@ use crate::wire::limits::{BATCH_TARGET_BYTES, MAX_BATCH_TRANSACTIONS};
 
 /// Batches per [`PERIOD`] that are published before they are full. Beyond that rate, transactions
 /// wait for each other, because each message costs every node a validation and a cache entry.
-const BATCHES_PER_PERIOD: u64 = 20;
+/// Half of this rate would double the longest wait, which is 0.2 s.
+const BATCHES_PER_PERIOD: u64 = 10;
 const PERIOD: Duration = Duration::from_secs(2);
 /// Maximum encoding overhead of a batch with one transaction, in bytes.
 const BATCH_OVERHEAD: usize = 64;
@@ -183,9 +184,9 @@ mod tests {
     }
 
     #[test]
-    fn transactions_leave_at_once_up_to_ten_messages_a_second() {
+    fn transactions_leave_at_once_up_to_five_messages_a_second() {
         let mut outbox = Outbox::default();
-        for now in (0..10_000).step_by(100) {
+        for now in (0..10_000).step_by(200) {
             assert!(!outbox.has_batch());
             outbox.add(transaction(0, 100));
             assert_eq!(sizes(&outbox.take_ready(ms(now))), [1]);
@@ -199,12 +200,23 @@ mod tests {
             outbox.add(transaction(0, 100));
             assert_eq!(sizes(&outbox.take_ready(ms(1_000))), [1]);
         }
-        for now in [1_000, 1_099] {
+        for now in [1_000, 1_199] {
             outbox.add(transaction(0, 100));
             assert!(outbox.take_ready(ms(now)).is_empty() && outbox.has_batch());
         }
-        assert_eq!(sizes(&outbox.take_ready(ms(1_100))), [2]);
+        assert_eq!(sizes(&outbox.take_ready(ms(1_200))), [2]);
         assert!(outbox.take_ready(ms(9_999)).is_empty());
+    }
+
+    #[test]
+    fn steady_stream_takes_five_messages_a_second() {
+        let mut outbox = Outbox::default();
+        let mut messages = 0;
+        for now in (0..=60_000).step_by(40) {
+            outbox.add(transaction(0, 100));
+            messages += outbox.take_ready(ms(now)).len();
+        }
+        assert_eq!(messages, 10 + 60 * 5);
     }
 
     #[test]
