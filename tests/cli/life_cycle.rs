@@ -496,8 +496,8 @@ fn restore_keeps_a_freed_id_whose_payment_has_returned_and_may_have_reached_a_pe
 }
 
 #[test]
-fn restore_drops_later_ids_until_the_network_has_had_a_peer() {
-    let (datadir, other) = (easy_network(), easy_network());
+fn restore_drops_later_ids_until_the_node_or_the_wallet_has_had_a_peer() {
+    let (datadir, other, moved) = (easy_network(), easy_network(), easy_network());
     let order = format!("send --to {NOBODY} --amount 7 --id 1");
     for line in ["mine 101", "snapshot save clean", &order] {
         run(&datadir, line).ok();
@@ -524,6 +524,15 @@ fn restore_drops_later_ids_until_the_network_has_had_a_peer() {
     restore();
     let _node = join();
     assert_eq!(run(&datadir, &order).ok(), receipt);
+
+    for line in ["mine 1", "snapshot save clean"] {
+        run(&moved, line).ok();
+    }
+    let files = format!("'{}'/wallet.json*", datadir.path().display());
+    moved.shell(&format!("cp {files} \"$QUARRY_DATADIR\"")).ok();
+    assert_eq!(moved.json(&["reset", "--yes"])["ids_kept"], true);
+    let restored = run(&moved, "snapshot restore clean");
+    assert!(restored.stderr.contains("keeps 1 payment"), "{restored:?}");
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use std::io::{self, IsTerminal, Write};
 
 use quarry_core::util::input::escape_controls;
-use quarry_node::network::may_have_had_peers;
 use serde_json::json;
 
 use super::default_network::local_name;
@@ -13,7 +12,7 @@ use crate::cli::occupant::note_hint;
 
 const WITH_PEERS: &str = "The wallets keep their keys and their payment IDs, but abandon their \
                           payments on this chain. Any peer that has the chain will bring it back.";
-const ALONE: &str = "The wallets keep their keys. This network has never had a peer, so they \
+const ALONE: &str = "The wallets keep their keys. This node has never had a peer, so they \
                      forget its payments, and their IDs can be used again.";
 
 pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
@@ -26,7 +25,8 @@ pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
     );
     context.network().check_links().or_fail()?;
     let has_chain = context.network().has_chain();
-    let keeps_ids = !has_chain || may_have_had_peers(context.network().path());
+    let keeps_ids = context.datadir.reset_keeps_ids(&context.spec);
+    let keeps_ids = !has_chain || keeps_ids.or_fail_to("list the wallets")?;
     let consequences = if keeps_ids { WITH_PEERS } else { ALONE };
     if has_chain {
         if !is_confirmed {

@@ -68,7 +68,8 @@ pub use info::{AddedPeer, BanInfo, KnownPeer, NetworkMetrics, NetworkStatus, Pee
 pub(crate) use info::{Counters, Diagnosis, PeerDetails};
 pub use sync::progress::{SyncProgress, SyncStage};
 
-pub use discovery::driver::peers_file::{check_peers_file, has_had_peers, may_have_had_peers};
+pub(crate) use discovery::driver::peers_file::may_have_had_peers;
+pub use discovery::driver::peers_file::{check_peers_file, has_had_peers};
 pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};
 pub(crate) use service::{canonical_peer_address, start};
 pub use service::{check_external_address, check_free, check_peer_address};

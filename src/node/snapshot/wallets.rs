@@ -38,8 +38,14 @@ pub(super) fn save(data_dir: &Path, snapshot: &Path) -> Result<()> {
 
 /// Whether a restore keeps the later payment IDs. On regtest, it is the fixture of a test, which may
 /// restore several nodes and use the IDs again.
-fn keeps_ids(spec: &ChainSpec, has_had_peers: bool) -> bool {
-    has_had_peers && *spec != ChainSpec::regtest()
+fn keeps_ids(
+    wallet: &Wallet,
+    saved: Option<&Wallet>,
+    spec: &ChainSpec,
+    has_had_peers: bool,
+) -> bool {
+    *spec != ChainSpec::regtest()
+        && (has_had_peers || wallet.has_paid_with_peers(spec.chain_id(), saved))
 }
 
 /// Checks that every wallet opens. Returns the warnings about the payment IDs that the snapshot lacks.
@@ -59,7 +65,7 @@ pub(super) fn check(
         let wallet = Wallet::open(data_dir.join(&file))?;
         let saved = saved_files.contains(&file).then(|| snapshot.join(&file));
         let saved = saved.map(Wallet::open).transpose()?;
-        let (verb, consequence) = if keeps_ids(spec, has_had_peers) {
+        let (verb, consequence) = if keeps_ids(&wallet, saved.as_ref(), spec, has_had_peers) {
             ("keeps", "because a peer may bring the payments back")
         } else {
             ("drops", "so a repeated order pays again")
@@ -103,7 +109,7 @@ pub(super) fn roll_back(
                 copy.display()
             );
         }
-        let keeps_ids = keeps_ids(spec, has_had_peers);
+        let keeps_ids = keeps_ids(&wallet, saved.as_ref(), spec, has_had_peers);
         wallet.roll_back(&spec.chain_id(), saved.as_ref(), keeps_ids)?;
     }
     Ok(())

@@ -161,6 +161,12 @@ impl Wallet {
         self.history_file().append(&lock, chain, records)
     }
 
+    /// Whether a node with peers has used one of the idempotency keys that the backup `saved` lacks.
+    pub(crate) fn has_paid_with_peers(&self, chain: ChainId, saved: Option<&Self>) -> bool {
+        let mut keys = self.journal.ids_since(chain, saved.map(|it| &it.journal));
+        keys.any(|key| key.had_peers)
+    }
+
     /// Counts the idempotency keys of a chain that the backup `saved` lacks.
     pub(crate) fn count_ids_since(&self, chain: ChainId, saved: Option<&Self>) -> usize {
         self.journal

@@ -111,6 +111,7 @@ impl KeyedRequest {
             txid: signed.txid,
             fee: signed.fee,
             change: signed.change.unwrap_or(Amount::ZERO),
+            had_peers: context.peers.has_any() || context.peers.is_cut_off(),
             freed: None,
         }
     }

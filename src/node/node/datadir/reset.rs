@@ -18,6 +18,15 @@ use crate::wallet::Wallet;
 use crate::wallet_service::{INDEX_DIRECTORY, WalletService};
 
 impl DataDir {
+    /// Whether another node may bring the wallets' payments back after a reset. Otherwise the wallets
+    /// forget them, and free their IDs.
+    #[doc(hidden)]
+    pub fn reset_keeps_ids(&self, spec: &ChainSpec) -> io::Result<bool> {
+        let (chain, mut wallets) = (spec.chain_id(), self.wallets()?.flatten());
+        Ok(may_have_had_peers(self.network(spec).path())
+            || wallets.any(|it| it.has_paid_with_peers(chain, None)))
+    }
+
     /// Opens one wallet after the other.
     fn wallets(&self) -> io::Result<impl Iterator<Item = Result<Wallet, Box<dyn Error>>>> {
         let service = WalletService::new(self.path());
@@ -45,7 +54,7 @@ impl DataDir {
         create_private_dir_all(&database)?;
         let lock = DatabaseLock::acquire(&database)?.ok_or_else(|| in_use(&network))?;
         // The new chain can have the same rewards, with which the wallets would pay everything again.
-        let (chain, keeps_ids) = (spec.chain_id(), may_have_had_peers(network.path()));
+        let (chain, keeps_ids) = (spec.chain_id(), self.reset_keeps_ids(spec)?);
         for wallet in self.wallets()? {
             match wallet {
                 Ok(mut wallet) => wallet.abandon_all(chain)?,

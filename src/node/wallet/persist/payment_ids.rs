@@ -16,6 +16,9 @@ pub(crate) struct PaymentId {
     pub(crate) txid: Txid,
     pub(crate) fee: Amount,
     pub(crate) change: Amount,
+    /// Whether the paying node had had a peer. A node to which the wallet moves cannot know that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) had_peers: bool,
     /// Set once a reset has freed the key for a new payment. Until that payment, the key applies again
     /// if the deleted chain returns. It holds the transaction in hex, or nothing if that was lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -109,6 +112,7 @@ mod tests {
                 txid: Txid::from_bytes([number; 32]),
                 fee: Amount::ZERO,
                 change: Amount::ZERO,
+                had_peers: false,
                 freed: None,
             });
         }

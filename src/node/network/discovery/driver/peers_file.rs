@@ -201,7 +201,7 @@ pub fn has_had_peers(dir: &Path) -> bool {
 }
 
 /// Like [`has_had_peers`], but also true if a damaged file has lost the answer.
-pub fn may_have_had_peers(dir: &Path) -> bool {
+pub(crate) fn may_have_had_peers(dir: &Path) -> bool {
     let path = dir.join(PEERS_FILE);
     has_had_peers(dir) || read(&path).is_err() || path.with_extension(DAMAGED).exists()
 }
