@@ -90,7 +90,9 @@ pub fn create_private_dir_all(path: &Path) -> io::Result<()> {
 
 /// Fails if `path` is behind a broken link, as to a disk that is not mounted.
 pub fn check_links(path: &Path) -> io::Result<()> {
-    let mut missing = path.ancestors().filter(|it| !it.exists());
+    // A target that may not be accessed is not missing.
+    let is_missing = |it: &&Path| matches!(it.try_exists(), Ok(false));
+    let mut missing = path.ancestors().filter(is_missing);
     let Some((link, target)) = missing.find_map(|it| Some((it, it.read_link().ok()?))) else {
         return Ok(());
     };
@@ -234,6 +236,19 @@ mod tests {
 
     fn files_in(dir: &Path) -> usize {
         fs::read_dir(dir).expect("a temporary directory").count()
+    }
+
+    #[test]
+    fn link_is_broken_only_if_its_target_is_known_to_be_missing() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let check = |name: &str, target: &str| {
+            let link = dir.path().join(name);
+            std::os::unix::fs::symlink(target, &link).expect("writable directory");
+            check_links(&link.join("db"))
+        };
+        assert!(check("absent", "disk").is_err());
+        // Root may enter any directory, so another error stands in for a lack of permission.
+        assert!(check("unknown", &"x".repeat(300)).is_ok());
     }
 
     #[test]
