@@ -1,7 +1,7 @@
 //! Maps a worker name to a payout address. `address` and `address.label` pay that address; any
 //! other name pays the node's mining address.
 
-use quarry_core::keys::{Address, AddressError};
+use quarry_core::keys::{Address, AddressError, SecretKey, WifError};
 use quarry_core::primitives::PubkeyHash;
 
 use super::limits::MAX_NAME;
@@ -30,6 +30,9 @@ pub(super) enum NameError {
     /// The name looks like an address, but is not a valid P2PKH address on this network.
     #[error("{0}")]
     Address(AddressError),
+    /// The name is a secret, which the log must not repeat.
+    #[error("the worker name is a private key; use your payout address instead")]
+    PrivateKey,
     /// The name is not an address, and the node has no mining address to fall back on.
     #[error("this node has no mining address; use your payout address as the worker name")]
     NoMiningAddress,
@@ -46,6 +49,9 @@ impl Payouts {
             return Err(NameError::Form);
         }
         let start = name.split('.').next().unwrap_or(name);
+        if !matches!(SecretKey::from_wif(start, 0), Err(WifError::Malformed)) {
+            return Err(NameError::PrivateKey);
+        }
         match Address::parse(start, self.address_version) {
             Ok(address) => Ok(address.pubkey_hash()),
             Err(
@@ -112,6 +118,16 @@ mod tests {
                 assert!(message.contains(says), "{message}");
             }
         }
+    }
+
+    #[test]
+    fn private_key_is_not_repeated() {
+        let payouts = Payouts {
+            address_version: 0,
+            node: None,
+        };
+        let key = SecretKey::from_bytes(&[1; 32]).unwrap().to_wif(0xef);
+        assert_eq!(payouts.of(&key), Err(NameError::PrivateKey));
     }
 
     #[test]

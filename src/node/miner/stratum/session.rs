@@ -85,7 +85,8 @@ pub(super) struct SessionOutput {
     pub(super) lines: Vec<String>,
     /// If set, the reason to close the connection after sending the lines.
     pub(super) close: Option<&'static str>,
-    /// Why a request of a miner that is not authorized has failed.
+    /// Why the miner is not authorized, or its line is no request. Other errors are routine, because
+    /// miners probe for extensions.
     pub(super) login_error: Option<String>,
 }
 
@@ -173,8 +174,8 @@ impl Session {
             }
             Err(malformed) => (malformed.id, Err(malformed.rejection)),
         };
-        let error = result.as_ref().err();
-        let error = error.filter(|it| self.names().is_empty() || it.code == Code::Unauthorized);
+        let (error, is_no_request) = (result.as_ref().err(), id == Some(Value::Null));
+        let error = error.filter(|it| it.code == Code::Unauthorized || is_no_request);
         output.login_error = error.map(|it| it.message.clone());
         match &result {
             Ok(_) => self.rejections = 0,

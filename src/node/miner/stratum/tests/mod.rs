@@ -46,6 +46,16 @@ fn share_meeting_block_target_yields_valid_block() {
 }
 
 #[test]
+fn probing_for_an_extension_is_no_login_error() {
+    let spec = ChainSpec::regtest();
+    let mut rig = Rig::new(&work_on(&spec, parent(&spec), true), &spec);
+    assert!(!rig.request("mining.capabilities", json!([]))["error"].is_null());
+    assert_eq!(rig.last.login_error, None);
+    rig.request("mining.authorize", json!(["", ""]));
+    assert!(rig.last.login_error.is_some());
+}
+
+#[test]
 fn non_address_name_pays_the_node() {
     let mut rig = Rig::mining();
     let share = rig.good();
