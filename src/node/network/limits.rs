@@ -195,6 +195,9 @@ pub(super) fn shared_gossip_state_quota() -> TokenBucket {
 /// Maximum size of a relayed transaction batch, multiplied by the number of untrusted peers.
 /// Gossipsub queues a copy of 256 messages for each peer that does not read, which makes 128 MiB.
 pub(super) const MAX_BATCH_COPIES_BYTES: usize = 512 << 10;
+/// Up to this many untrusted peers, transactions of any size are relayed. The queues then take
+/// the memory that the free slots leave. A peer of release 0.6 gets a transaction only by gossip.
+pub(super) const MAX_PEERS_FOR_ANY_BATCH: usize = 24;
 
 /// Node-wide quota, in bytes, for storing gossiped blocks whose chain has no more work than our
 /// tip. Honest forks stay far below it. When the chain stalls, competing blocks become cheap to

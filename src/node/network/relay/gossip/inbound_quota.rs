@@ -19,10 +19,11 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId, gossipsub};
 use quarry_core::util::TokenBucket;
 
+use super::settings::MAX_TRANSACTION_MESSAGE;
 use super::{GossipBehaviour, NoIpTracking};
 use crate::network::discovery::{ip_of, is_local};
 use crate::network::limits::{
-    MAX_BATCH_COPIES_BYTES, gossip_state_quota, shared_gossip_state_quota,
+    MAX_BATCH_COPIES_BYTES, MAX_PEERS_FOR_ANY_BATCH, gossip_state_quota, shared_gossip_state_quota,
 };
 use crate::network::timer::Clock;
 
@@ -59,7 +60,10 @@ impl InboundQuota {
 
     /// The largest transaction batch of a peer that the send queues can afford.
     pub(crate) fn max_relayed_bytes(&self) -> usize {
-        MAX_BATCH_COPIES_BYTES / self.quotas.len().max(1)
+        match self.quotas.len() {
+            ..=MAX_PEERS_FOR_ANY_BATCH => MAX_TRANSACTION_MESSAGE,
+            peers => MAX_BATCH_COPIES_BYTES / peers,
+        }
     }
 
     fn add_quota(&mut self, now: Duration, connection: ConnectionId) {
@@ -225,6 +229,11 @@ mod tests {
             assert_eq!(kind.to_string() == "Gossipsub v1.1", ip == "9.9.9.9");
             assert_eq!(gossip.admits(ms(0), id, 8 << 20), ip != "9.9.9.9");
         }
-        assert_eq!(gossip.max_relayed_bytes(), MAX_BATCH_COPIES_BYTES / 2);
+        // Two of the peers are public.
+        for id in 3..26 {
+            assert_eq!(gossip.max_relayed_bytes(), MAX_TRANSACTION_MESSAGE);
+            gossip.add_quota(ms(0), ConnectionId::new_unchecked(id));
+        }
+        assert_eq!(gossip.max_relayed_bytes(), MAX_BATCH_COPIES_BYTES / 25);
     }
 }
