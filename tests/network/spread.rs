@@ -2,14 +2,14 @@
 
 use std::fs::File;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use libp2p::identity::Keypair;
 use quarry_core::primitives::{BlockHeader, Encode, OutPoint, Transaction};
 use quarry_node::mempool::{Policy, Saved, TxSource, write_saved};
 use quarry_node::wire::{BlockGossip, BlockTransactionsRequest, Request};
 use test_support::block::{signed, to_us};
-use test_support::node::{Node, OwnCoin, agree, all_hold, pay, until};
+use test_support::node::{Node, OwnCoin, agree, all_hold, holds_within, pay, until};
 
 use crate::mock_peer::{MockPeer, Rpc, honest};
 
@@ -141,6 +141,35 @@ async fn downloaded_transaction_keeps_its_age_and_one_about_to_expire_stays_behi
     assert!(time.abs_diff(times[0]) < 600, "{time} for {}", times[0]);
     first.stop().await;
     second.stop().await;
+}
+
+/// The first node has used up its downloads from new peers, so only a repair fetches the payment.
+#[tokio::test(flavor = "multi_thread")]
+async fn repair_does_not_wait_for_gossip_of_what_is_older_than_the_connection() {
+    let (first, second, coins) = pair(73).await;
+    let mut others = Vec::new();
+    for _ in 0..4 {
+        let other = Node::new(&[&first]).await;
+        all_hold("the first download", 1, &[&other]).await;
+        others.push(other);
+    }
+    let late = others.pop().expect("there are four");
+    late.network.set_active(false).await;
+    until("the node has left", || late.peers() == 0).await;
+    let missed = pay(coins[0], 1_000);
+    hide(&late, std::slice::from_ref(&missed)).await;
+    late.network.set_active(true).await;
+    until("the node is back", || late.peers() == 1).await;
+    // Gossip keeps arriving for less than the 20 s for which it can be queued.
+    for payment in payments(&coins[1..]) {
+        let results = second.mempool.submit_many(vec![payment], TxSource::Local);
+        assert!(results.await.iter().all(Result::is_ok));
+        let has_arrived = async || first.mempool.entry(missed.txid()).await.is_some();
+        if holds_within(Duration::from_millis(250), has_arrived).await {
+            return;
+        }
+    }
+    panic!("the repair has left the payment to gossip");
 }
 
 /// Only a status reports the block: the first node's gossip has gone to a third node.

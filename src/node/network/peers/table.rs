@@ -269,9 +269,14 @@ impl Peer {
         self.local || !self.inbound()
     }
 
+    /// When the peer's oldest connection was established.
+    pub(crate) fn since(&self) -> Option<Duration> {
+        self.connections.first().map(|first| first.since)
+    }
+
     /// Classifies a disconnect at `now` for the dialer.
     pub(crate) fn end(&self, now: Duration) -> DisconnectReason {
-        let since = self.connections.first().map_or(now, |first| first.since);
+        let since = self.since().unwrap_or(now);
         let is_short = self.status.is_none() || !self.local && now < since + SHORT_CONNECTION;
         if self.evicted && !self.lacks_slot || self.is_full && self.status.is_some() {
             DisconnectReason::Evicted

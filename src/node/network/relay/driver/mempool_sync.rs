@@ -96,16 +96,13 @@ impl MempoolSyncDriver {
             let Some(id) = ctx.peers.by_key(key) else {
                 continue;
             };
-            if ctx
-                .peers
-                .get(&id)
-                .is_some_and(|peer| peer.serves_extensions)
-            {
-                // On a slow link, recent transactions may still be queued for us.
+            if let Some(peer) = ctx.peers.get(&id).filter(|peer| peer.serves_extensions) {
+                // On a slow link, recent transactions may still be queued for us, but none that
+                // the peer had before it connected.
                 let awaits_gossip = self.schedule.is_repair(key) && relay.is_receiving(now);
                 let min_age = if awaits_gossip {
                     self.schedule.forget_comparison(key);
-                    QUEUE_TIME
+                    QUEUE_TIME.min(now.saturating_sub(peer.since().unwrap_or_default()))
                 } else {
                     Duration::ZERO
                 };
