@@ -176,6 +176,11 @@ impl Downloads {
         std::mem::replace(&mut self.reconstructions, list) != self.reconstructions
     }
 
+    /// Whether the node counts on a reconstruction for one of its blocks.
+    pub(super) fn is_reconstructing(&self) -> bool {
+        self.reconstructions.iter().any(|it| it.is_exclusive)
+    }
+
     /// Whether a block has arrived, or is requested from a peer that has not stalled.
     pub(super) fn is_assigned(&self, hash: &BlockHash) -> bool {
         let wanted = self.heights.get(hash).and_then(|at| self.wanted.get(at));

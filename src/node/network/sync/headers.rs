@@ -41,6 +41,11 @@ fn is_credible(peer: &Peer, now: Duration) -> bool {
     peer.stalls <= excused_stalls && peer.claim.obstacle(now).is_none()
 }
 
+/// Whether the peer keeps delivering the headers of a presync.
+pub(super) fn is_presyncing(peer: &Peer, now: Duration) -> bool {
+    peer.headers.presync_heights().is_some() && peer.stalls == 0 && is_credible(peer, now)
+}
+
 fn has_same_tip(one: &Peer, other: &Peer) -> bool {
     one.claim.status().best_hash == other.claim.status().best_hash
 }
@@ -58,10 +63,10 @@ fn senders(shared: &Shared) -> impl Iterator<Item = &Peer> {
 /// Whether two presyncs of about the same chain run, which suffice even if one peer is slow. Only
 /// older peers count, so that new ones cannot keep the chain back.
 fn is_presynced_by_others(shared: &Shared, key: PeerKey) -> bool {
-    let presyncs = shared.peers.range(..key).filter(|(_, peer)| {
-        let is_running = peer.headers.presync_heights().is_some() && peer.stalls == 0;
-        is_running && is_credible(peer, shared.now) && is_near(peer, &shared.peers[&key])
-    });
+    let presyncs = shared
+        .peers
+        .range(..key)
+        .filter(|(_, peer)| is_presyncing(peer, shared.now) && is_near(peer, &shared.peers[&key]));
     presyncs.count() >= 2
 }
 

@@ -11,7 +11,7 @@ use super::blocks::BlockSync;
 use super::claim::Obstacle;
 use super::downlink::Arrivals;
 use super::downloads::Reconstructing;
-use super::headers::HeaderSync;
+use super::headers::{HeaderSync, is_presyncing};
 use super::shared::{Peer, Shared};
 use super::timeouts::Progress;
 use super::types::{
@@ -330,10 +330,15 @@ impl Sync {
     /// What keeps us from following a peer's chain, assuming that it has more work than ours.
     pub(crate) fn obstacle(&self, key: PeerKey) -> Option<Obstacle> {
         let (shared, peer) = (&self.shared, self.shared.peers.get(&key)?);
-        let has_given_up = if peer.claim.is_unproven(&shared.snapshot) {
-            !self.headers.believes(shared, peer)
+        let (downloads, work) = (&self.blocks.downloads, peer.claim.status().work);
+        let has_given_up = if downloads.is_reconstructing() {
+            // On a slow link, all other responses wait behind that block's transactions.
+            false
+        } else if peer.claim.is_unproven(&shared.snapshot) {
+            !self.headers.believes(shared, peer) && !is_presyncing(peer, shared.now)
         } else {
-            peer.claim.status().work <= self.blocks.begun && !self.is_downloading()
+            let has_arrived = downloads.is_empty() && work <= shared.snapshot.goal_work;
+            work <= self.blocks.begun && !has_arrived && !self.is_downloading()
         };
         let obstacle = peer.claim.obstacle(shared.now);
         obstacle.or(has_given_up.then_some(Obstacle::Undelivered))

@@ -292,7 +292,9 @@ impl SyncDriver {
                     hashes,
                 } => {
                     let version = self.blocks_version(ctx, peer);
-                    let is_compact = version == Version::V2
+                    // A compact response has one block, so each further one would cost a round trip.
+                    let is_compact = hashes.len() == 1
+                        && version == Version::V2
                         && serves_extensions(ctx, peer)
                         && is_near_tip(ctx, &hashes[0])
                         && self.try_compact(hashes[0], Some(request));

@@ -134,6 +134,21 @@ fn node_names_a_peer_whose_few_blocks_do_not_arrive_also_after_it_reconnects() {
     }
 }
 
+/// The presync takes more requests than a node grants to unproven claims.
+#[test]
+fn node_never_names_a_peer_that_delivers_a_long_chain() {
+    let mut sim = World::scripted(flat());
+    sim.minimum = work(23_000);
+    let peer = sim.connect(&branch(&[], 1, 24_000), Behaviour::Honest);
+    while sim.tip().0 < 24_000 {
+        assert_eq!(sim.sync().obstacle(peer), None, "at {} ms", sim.now);
+        assert!(sim.now < 600_000);
+        sim.run(sim.now + 10);
+    }
+    // The caller's tip can be older than the snapshot, as while a reorg connects the blocks.
+    assert_eq!(sim.sync().obstacle(peer), None);
+}
+
 #[test]
 fn peer_is_followed_as_soon_as_it_reaches_the_minimum_work() {
     let mut sim = World::scripted(flat());

@@ -93,10 +93,11 @@ fn block_under_reconstruction_is_requested_only_from_others_and_after_a_stall() 
     sim.set_reconstructions(reconstructing(true));
     sim.connect(&chain, Behaviour::Honest);
     let other = sim.connect(&chain, Behaviour::Honest);
-    sim.run(20_000);
+    sim.run(60_000);
     assert!(sim.requested.is_empty());
+    assert_eq!(sim.sync().obstacle(other), None, "the block is on its way");
     sim.set_reconstructions(reconstructing(false));
-    sim.run(20_100);
+    sim.run(60_100);
     assert_eq!(sim.tip().0, 1);
     assert_eq!(Vec::from_iter(sim.requested), [(other, 1)]);
 }
