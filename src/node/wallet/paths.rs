@@ -27,7 +27,7 @@ const MAX_NAME: usize = 64;
 /// A wallet name is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "invalid wallet name: use 1 to {MAX_NAME} letters, digits, spaces, '.', '_', '-' and '/', starting with a letter or digit; no part between slashes may be empty, '.' or '..'"
+    "invalid wallet name: use 1 to {MAX_NAME} ASCII letters, digits, spaces, '.', '_', '-' and '/', starting with a letter or digit; no part between slashes may be empty, '.' or '..'"
 )]
 pub struct WalletNameError;
 
