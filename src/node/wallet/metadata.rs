@@ -161,10 +161,10 @@ impl Wallet {
         self.history_file().append(&lock, chain, records)
     }
 
-    /// Whether a node with peers has used one of the idempotency keys that the backup `saved` lacks.
+    /// Whether a node with peers may have used an idempotency key that the backup `saved` lacks.
     pub(crate) fn has_paid_with_peers(&self, chain: ChainId, saved: Option<&Self>) -> bool {
         let mut keys = self.journal.ids_since(chain, saved.map(|it| &it.journal));
-        keys.any(|key| key.had_peers)
+        keys.any(|key| key.lone_node.is_none())
     }
 
     /// Counts the idempotency keys of a chain that the backup `saved` lacks.

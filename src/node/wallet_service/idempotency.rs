@@ -104,6 +104,7 @@ impl KeyedRequest {
     }
 
     pub(super) fn record(self, context: &WalletContext, signed: &SignedTransaction) -> PaymentId {
+        let has_had_peers = context.peers.has_any() || context.peers.is_cut_off();
         PaymentId {
             chain: context.spec().chain_id(),
             id: self.id,
@@ -111,7 +112,7 @@ impl KeyedRequest {
             txid: signed.txid,
             fee: signed.fee,
             change: signed.change.unwrap_or(Amount::ZERO),
-            had_peers: context.peers.has_any() || context.peers.is_cut_off(),
+            lone_node: (!has_had_peers).then_some(0),
             freed: None,
         }
     }

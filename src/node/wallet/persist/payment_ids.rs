@@ -16,9 +16,10 @@ pub(crate) struct PaymentId {
     pub(crate) txid: Txid,
     pub(crate) fee: Amount,
     pub(crate) change: Amount,
-    /// Whether the paying node had had a peer. A node to which the wallet moves cannot know that.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) had_peers: bool,
+    /// Set if the paying node had never had a peer, which a node that gets the wallet cannot know.
+    /// The value is ignored: release 0.6 stored an inode, which a copy of a directory does not share.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lone_node: Option<u64>,
     /// Set once a reset has freed the key for a new payment. Until that payment, the key applies again
     /// if the deleted chain returns. It holds the transaction in hex, or nothing if that was lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -92,13 +93,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn key_of_release_0_6_opens_without_its_lone_node() {
+    fn key_of_release_0_6_keeps_the_mark_of_a_lone_node() {
         let key = serde_json::json!({
             "chain": ChainSpec::regtest().chain_id(), "id": "a", "request": "",
             "txid": Txid::from_bytes([1; 32]), "fee": Amount::ZERO, "change": Amount::ZERO,
             "lone_node": 1_919_191_919_191_919_191_u64,
         });
-        assert_eq!(serde_json::from_value::<PaymentId>(key).unwrap().id, "a");
+        let key: PaymentId = serde_json::from_value(key).unwrap();
+        assert!(key.id == "a" && key.lone_node.is_some());
     }
 
     #[test]
@@ -112,7 +114,7 @@ mod tests {
                 txid: Txid::from_bytes([number; 32]),
                 fee: Amount::ZERO,
                 change: Amount::ZERO,
-                had_peers: false,
+                lone_node: None,
                 freed: None,
             });
         }

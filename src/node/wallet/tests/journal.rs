@@ -151,7 +151,7 @@ fn record_keyed(wallet: &mut Wallet, number: u32) {
         txid: sent.txid,
         fee: Amount::ZERO,
         change: Amount::ZERO,
-        had_peers: false,
+        lone_node: None,
         freed: None,
     };
     wallet
