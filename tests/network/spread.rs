@@ -166,10 +166,14 @@ async fn repair_does_not_wait_for_gossip_of_what_is_older_than_the_connection() 
         assert!(results.await.iter().all(Result::is_ok));
         let has_arrived = async || first.mempool.entry(missed.txid()).await.is_some();
         if holds_within(Duration::from_millis(250), has_arrived).await {
-            return;
+            break;
         }
     }
-    panic!("the repair has left the payment to gossip");
+    let entry = first.mempool.entry(missed.txid()).await;
+    assert!(entry.is_some(), "the repair has left the payment to gossip");
+    for node in others.into_iter().chain([first, second, late]) {
+        node.stop().await;
+    }
 }
 
 /// Only a status reports the block: the first node's gossip has gone to a third node.
