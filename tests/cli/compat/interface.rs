@@ -1,4 +1,4 @@
-//! Every fact in a release's `interface-*.txt` still holds for this binary.
+//! Every documented name in `tests/releases/interface.txt` still works with this binary.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,14 +7,18 @@ use std::path::Path;
 use serde_json::{Value, json};
 use test_support::cli::DataDir;
 
-use super::{CLASS, RunningLab, release_files};
+use super::{CLASS, RunningLab};
 
 type Facts = BTreeSet<String>;
+
+/// The short forms of commands that the manual shows. Other prefixes may change with new commands.
+const ABBREVIATIONS: [&str; 8] = ["c", "g", "i", "l", "p", "s", "st", "u"];
 
 #[test]
 fn released_interface_is_still_available() {
     let mut facts = Facts::new();
     add_command(&DataDir::new(), &[], &mut facts);
+    add_abbreviations(&mut facts);
     let mut datadir = DataDir::new();
     datadir.set("QUARRY_CHAIN", "regtest");
     let address = add_offline_json(&datadir, &mut facts);
@@ -23,29 +27,33 @@ fn released_interface_is_still_available() {
     add_class(&mut facts);
     add_scenarios(&mut facts);
 
-    // The input for the next release's file.
-    if let Some(path) = std::env::var_os("QUARRY_WRITE_INTERFACE") {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases/interface.txt");
+    let released = fs::read_to_string(&file).unwrap();
+    let missing: Vec<_> = released
+        .lines()
+        .filter(|fact| !facts.contains(*fact))
+        .collect();
+    assert!(missing.is_empty(), "missing {missing:#?}");
+    if std::env::var_os("QUARRY_WRITE_INTERFACE").is_some() {
         let lines = facts.iter().flat_map(|fact| [fact, "\n"]);
-        fs::write(path, lines.collect::<String>()).unwrap();
-    }
-    for file in release_files("interface-") {
-        let released = fs::read_to_string(&file).unwrap();
-        let missing: Vec<_> = released
-            .lines()
-            .filter(|fact| !facts.contains(*fact))
-            .collect();
-        assert!(
-            missing.is_empty(),
-            "{}: missing {missing:#?}",
-            file.display()
-        );
+        fs::write(file, lines.collect::<String>()).unwrap();
     }
 }
 
-/// Adds a command's flags and variables, then its subcommands and their abbreviations.
+/// Adds the command that each documented abbreviation selects.
+fn add_abbreviations(facts: &mut Facts) {
+    let datadir = DataDir::new();
+    for typed in ABBREVIATIONS {
+        let help = datadir.run(&[typed, "--help"]).ok();
+        let (_, usage) = help.split_once("Usage: quarry ").unwrap();
+        let command = usage.split_whitespace().next().unwrap();
+        facts.insert(format!("abbreviation {typed} = {command}"));
+    }
+}
+
+/// Adds a command's flags and variables, then its subcommands.
 fn add_command(datadir: &DataDir, path: &[&str], facts: &mut Facts) {
-    let help_of = |word: &[&str]| datadir.run(&[path, word, &["--help"]].concat()).stdout;
-    let help = help_of(&[]);
+    let help = datadir.run(&[path, &["--help"]].concat()).stdout;
     let name = [&["quarry"], path].concat().join(" ");
     facts.insert(format!("command {name}"));
     for rest in help.split("[env: ").skip(1) {
@@ -59,19 +67,9 @@ fn add_command(datadir: &DataDir, path: &[&str], facts: &mut Facts) {
             let flag = flag.split(['[', '=']).next().unwrap();
             facts.insert(format!("flag {name} {flag}"));
         }
-        let Some(child) = subcommand(line).filter(|_| path.len() < 2) else {
-            continue;
-        };
-        for prefix in (1..child.len()).map(|end| &child[..end]) {
-            if help_of(&[prefix])
-                .lines()
-                .any(|line| is_usage_of(line, &format!("{name} {child}")))
-            {
-                let typed = [path, &[prefix]].concat().join(" ");
-                facts.insert(format!("abbreviation {typed} = {child}"));
-            }
+        if let Some(child) = subcommand(line).filter(|_| path.len() < 2) {
+            add_command(datadir, &[path, &[child]].concat(), facts);
         }
-        add_command(datadir, &[path, &[child]].concat(), facts);
     }
 }
 
@@ -80,13 +78,6 @@ fn subcommand(line: &str) -> Option<&str> {
     let (name, _) = line.strip_prefix("  ")?.split_once("  ")?;
     let is_name = name.starts_with(|c: char| c.is_ascii_lowercase()) && !name.contains(' ');
     (is_name && name != "help").then_some(name)
-}
-
-fn is_usage_of(line: &str, command: &str) -> bool {
-    let rest = line
-        .strip_prefix("Usage: ")
-        .and_then(|usage| usage.strip_prefix(command));
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
 }
 
 /// Adds the `--json` keys of the commands that need no node. Returns a funded address.

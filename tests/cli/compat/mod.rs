@@ -5,28 +5,12 @@ mod interface;
 mod log_filters;
 mod stored_data;
 
-use std::fs;
-use std::path::{Path, PathBuf};
-
 use serde_json::Value;
 use test_support::cli::{DataDir, Node, wait_until};
 use test_support::harness::TIMEOUT;
 
 /// The flags of a class in which no block is found.
 const CLASS: [&str; 4] = ["--class", "--nodes", "1", "--no-mine"];
-
-/// Returns the files in tests/releases whose names start with `prefix`.
-fn release_files(prefix: &str) -> Vec<PathBuf> {
-    let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases");
-    let files: Vec<_> = fs::read_dir(releases)
-        .unwrap()
-        .map(Result::unwrap)
-        .filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix))
-        .map(|entry| entry.path())
-        .collect();
-    assert!(!files.is_empty(), "tests/releases has no {prefix}* file");
-    files
-}
 
 /// A lab on ephemeral loopback ports. It is killed when dropped.
 struct RunningLab {

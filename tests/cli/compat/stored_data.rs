@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use test_support::cli::{DataDir, wait_until};
 use test_support::harness::sized;
 
-use super::{CLASS, RunningLab, release_files};
+use super::{CLASS, RunningLab};
 
 /// One entry of an archive's `expected.json`.
 #[derive(Deserialize)]
@@ -37,7 +37,16 @@ struct StoredLab {
 
 /// The sample is the latest release.
 fn archives() -> Vec<PathBuf> {
-    release_files(sized("datadir-e11c516", "datadir-"))
+    let prefix = sized("datadir-07ceb5b", "datadir-");
+    let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases");
+    let files: Vec<_> = fs::read_dir(releases)
+        .unwrap()
+        .map(Result::unwrap)
+        .filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix))
+        .map(|entry| entry.path())
+        .collect();
+    assert!(!files.is_empty(), "tests/releases has no {prefix}* file");
+    files
 }
 
 #[test]
