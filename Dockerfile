@@ -27,7 +27,7 @@ COPY src/playground/Cargo.toml src/playground/
 COPY fuzz/Cargo.toml fuzz/
 COPY tests/support/Cargo.toml tests/support/
 COPY deploy/rocksdb deploy/
-RUN mkdir benches && for crate in src src/*/; do echo '//! Empty.' > "$crate/lib.rs"; done \
+RUN mkdir benches && for crate in src/*/; do echo '//! Empty.' > "$crate/lib.rs"; done \
     && printf '%s\n' '//! Empty.' 'fn main() {}' | tee src/main.rs src/node/build.rs > build.rs \
     && for bench in $(sed -n '/^\[\[bench]]/,/^name/s/^name *= *"\(.*\)"/\1/p' Cargo.toml); do \
          echo 'fn main() {}' > "benches/$bench.rs"; \

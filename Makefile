@@ -92,7 +92,7 @@ endif
 
 test-unit:
 	@deploy/setup runner
-	exec env $(TEST_ENV) $(if $(filter core sim pages playground,$(CRATE)),cargo,$(CARGO)) nextest run $(TEST_BUILD) $(addprefix -p quarry-,$(CRATE)) --lib $(ARGS)
+	exec env $(TEST_ENV) $(if $(filter core sim pages playground,$(CRATE)),cargo,$(CARGO)) nextest run $(TEST_BUILD) $(addprefix -p quarry-,$(CRATE)) --lib --bins $(ARGS)
 
 test-sim:
 	@deploy/setup runner
@@ -173,9 +173,9 @@ test-containers: dist #- Test the image alone and under Compose, the Helm chart 
 	@deploy/setup tests kubernetes clients
 	$(NEXTEST) --run-ignored all --no-capture --test containers $(ARGS)
 
-compat: ## Check the interface, stored data and Rust API of every release (docs/compatibility.md)
+compat: ## Check the documented names, and the stored data of every release (docs/compatibility.md)
 	@deploy/setup runner
-	$(NEXTEST) --lib --test cli --test released_api compat::
+	$(NEXTEST) --lib --test cli compat::
 
 oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
 	@deploy/setup oracle
@@ -258,7 +258,7 @@ soak: #- Soak test for HOURS (24) at clock SPEED (1), or ROUNDS (1800 an hour) w
 # The script reads the scenario schema, so it runs after the tests that write their own files.
 docs: ## Regenerate the tables of the manual's reference
 	@deploy/setup runner
-	QUARRY_WRITE_REFERENCE=1 QUARRY_WRITE_RPC=1 $(NEXTEST) --lib --test documents _is_up_to_date
+	QUARRY_WRITE_REFERENCE=1 QUARRY_WRITE_RPC=1 $(NEXTEST) --lib --bins --test documents _is_up_to_date
 	python3 -B docs/tools/generate.py "$(CARGO_TARGET_DIR)/release/quarry"
 
 book: #- Build the manual as a website in target/book

@@ -5,9 +5,9 @@
 
 use std::time::{Duration, Instant};
 
-use quarry::consensus::ChainSpec;
-use quarry::keys::Address;
-use quarry::primitives::{PubkeyHash, Script, hash160, sha256};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use quarry_core::primitives::{PubkeyHash, Script, hash160, sha256};
 use serde_json::Value;
 use tempfile::TempDir;
 use test_support::bench::chain;

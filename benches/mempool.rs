@@ -10,10 +10,10 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quarry::chain::system_clock;
-use quarry::mempool::{self, MempoolHandle, MempoolTask, Policy, TxSource};
-use quarry::primitives::{CompactTarget, Encode, Transaction};
-use quarry::wire::{decode_transaction_batch, encode_transaction_batch};
+use quarry_core::primitives::{CompactTarget, Encode, Transaction};
+use quarry_node::chain::system_clock;
+use quarry_node::mempool::{self, MempoolHandle, MempoolTask, Policy, TxSource};
+use quarry_node::wire::{decode_transaction_batch, encode_transaction_batch};
 use test_support::bench::chain::{self, Chain, owner, pay, pay_all};
 use test_support::bench::datadir;
 use test_support::bench::http::{self, Client};
@@ -59,7 +59,7 @@ fn main() {
     }
 }
 
-fn to_us(_: usize) -> [quarry::primitives::PubkeyHash; 2] {
+fn to_us(_: usize) -> [quarry_core::primitives::PubkeyHash; 2] {
     [owner(), owner()]
 }
 
@@ -257,7 +257,7 @@ fn reorg() {
     }
     summarise("connect a block of 2,000 txs", coming);
     summarise("disconnect that block", going);
-    let nobody = quarry::primitives::PubkeyHash::ZERO;
+    let nobody = quarry_core::primitives::PubkeyHash::ZERO;
     for (what, key) in [
         ("query an unused address", nobody),
         ("query an address used by all txs", owner()),

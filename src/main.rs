@@ -1,4 +1,8 @@
-//! The `quarry` binary, a thin wrapper around [`quarry::cli::run`].
+//! Quarry: a peer-to-peer proof-of-work payment node that uses Bitcoin's formats.
+//!
+//! This crate is the command line. `docs/dev/architecture.md` describes the crates below it.
+
+mod cli;
 
 use std::io::{Write, stdout};
 
@@ -8,7 +12,7 @@ use std::io::{Write, stdout};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() {
-    let status = quarry::cli::run(std::env::args_os());
+    let status = cli::run(std::env::args_os());
     let _ = stdout().flush();
     // `_exit` skips RocksDB's static destructors. A thread that missed the shutdown timeout may
     // still be opening or closing the database, and would abort the process if it used the

@@ -6,13 +6,13 @@ use std::fs::{self, File};
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use quarry::consensus::ChainSpec;
-use quarry::keys::{SecretKey, sign_input};
-use quarry::node::write_record;
-use quarry::primitives::{
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::{SecretKey, sign_input};
+use quarry_core::primitives::{
     Amount, Block, BlockHash, Encode, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction,
     TxIn, TxOut, Txid, sha256,
 };
+use quarry_node::node::write_record;
 use test_support::block;
 
 /// Part of each file name. Increment it when the generated content changes, to invalidate cached

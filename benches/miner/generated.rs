@@ -5,9 +5,9 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use quarry::consensus::ChainSpec;
-use quarry::miner::LatencyStats;
-use quarry::primitives::{CompactTarget, PubkeyHash};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{CompactTarget, PubkeyHash};
+use quarry_node::miner::LatencyStats;
 use tempfile::TempDir;
 
 use crate::milliseconds;

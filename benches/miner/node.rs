@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use quarry::chain::{ChainHandle, ChainOptions, ChainWriter, open, system_clock};
-use quarry::consensus::ChainSpec;
-use quarry::mempool::{self, MempoolHandle, Policy};
-use quarry::miner::generate_blocking;
-use quarry::primitives::{BlockHash, PubkeyHash};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{BlockHash, PubkeyHash};
+use quarry_node::chain::{ChainHandle, ChainOptions, ChainWriter, open, system_clock};
+use quarry_node::mempool::{self, MempoolHandle, Policy};
+use quarry_node::miner::generate_blocking;
 
 /// A chain and its mempool, both stopped on drop.
 pub struct Node {

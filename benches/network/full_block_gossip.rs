@@ -18,7 +18,7 @@ use libp2p::{
     swarm::SwarmEvent,
     tcp, yamux,
 };
-use quarry::primitives::{Block, Decode, sha256};
+use quarry_core::primitives::{Block, Decode, sha256};
 use tokio::sync::mpsc;
 
 /// Frame size limit. It is far above the block size, because a message close to the limit closes

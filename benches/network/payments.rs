@@ -14,7 +14,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quarry::{consensus::ChainSpec, mempool::TxSource, network::PeerInfo, primitives::Transaction};
+use quarry_core::{consensus::ChainSpec, primitives::Transaction};
+use quarry_node::{mempool::TxSource, network::PeerInfo};
 use test_support::node::{Node, agree, pay, spec, to_us};
 
 const NODES: usize = 5;

@@ -14,11 +14,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quarry::{
-    consensus::ChainSpec,
-    mempool::TxSource,
-    primitives::{Encode, Transaction},
-};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Encode, Transaction};
+use quarry_node::mempool::TxSource;
 use test_support::harness;
 use test_support::namespace;
 use test_support::node::{self, Node, OwnCoin, agree, all_hold, pay, spec};

@@ -4,9 +4,9 @@
 use std::fs;
 use std::path::Path;
 
-use quarry::keys::Address;
-use quarry::primitives::{CompactTarget, Encode, PubkeyHash};
-use quarry::wallet::Wallet;
+use quarry_core::keys::Address;
+use quarry_core::primitives::{CompactTarget, Encode, PubkeyHash};
+use quarry_node::wallet::Wallet;
 use tempfile::TempDir;
 use test_support::bench::chain::{self, Chain, owner};
 use test_support::bench::datadir;

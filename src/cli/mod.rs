@@ -42,7 +42,7 @@ use term::output::Output;
 
 /// Runs the program with `arguments`, which start with the program name. Returns the exit code: 0
 /// for success, 1 for a failure and 2 for invalid arguments.
-pub fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
+pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     // A build script cannot unset a variable that it has inherited.
     if let Some(commit) = option_env!("QUARRY_COMMIT").filter(|commit| !commit.is_empty()) {
         quarry_core::util::build::set_commit(commit);

@@ -1,6 +1,4 @@
 //! Bitcoin's formats, the consensus rules and the nonce scanner, without storage or networking.
-//!
-//! This crate is internal. Only the crate `quarry` has a public API.
 
 pub mod consensus;
 pub mod keys;

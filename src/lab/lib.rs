@@ -3,8 +3,6 @@
 //!
 //! It returns data and errors, which the command line prints. `docs/dev/architecture.md` describes
 //! the modules.
-//!
-//! This crate is internal. Only the crate `quarry` has a public API.
 
 pub mod class;
 pub mod dashboard;

@@ -1,6 +1,4 @@
 //! The node: its chain, mempool, miner, wallets, P2P network and servers.
-//!
-//! This crate is internal. Only the crate `quarry` has a public API.
 
 pub mod chain;
 pub mod events;

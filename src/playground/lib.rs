@@ -2,8 +2,6 @@
 //!
 //! A worker owns one [`Run`]. The page calls the other functions itself, so that they still work while a
 //! run is busy. Structured values cross the boundary as JSON, in the formats of the lab's HTTP API.
-//!
-//! This crate is internal. Only the crate `quarry` has a public API.
 
 mod content;
 mod run;

@@ -2,8 +2,6 @@
 //!
 //! A scenario sends actions to a back end, and reads one event log from it. [`model::backend`]
 //! defines that boundary. `docs/dev/architecture.md` describes the modules.
-//!
-//! This crate is internal. Only the crate `quarry` has a public API.
 
 pub mod error;
 pub mod live;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quarry::primitives::unix_now;
+use quarry_core::primitives::unix_now;
 use serde_json::Value;
 
 use super::development::{RECIPIENT, Regtest};

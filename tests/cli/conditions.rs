@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use quarry::consensus::{ChainSpec, Retarget};
+use quarry_core::consensus::{ChainSpec, Retarget};
 use serde_json::{Value, json};
 use test_support::cli::{DataDir, Node, wait_until};
 use test_support::harness::skipped;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quarry::consensus::ChainSpec;
+use quarry_core::consensus::ChainSpec;
 use test_support::cli::{DataDir, FREE_PORTS, Node, Run, wait_until};
 
 /// A data directory whose default network has trivial proof of work. `variant` changes its ID.

@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 
-use quarry::wallet::{KdfParams, Wallet};
+use quarry_node::wallet::{KdfParams, Wallet};
 use test_support::cli::DataDir;
 
 const PASSPHRASE: &str = "correct horse battery staple";

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quarry::rpc::Client;
+use quarry_node::rpc::Client;
 use serde_json::{Value, json};
 use test_support::cli::wait_until;
 

@@ -3,10 +3,10 @@
 
 use std::{fs, thread};
 
-use quarry::consensus::ChainSpec;
-use quarry::keys::Address;
-use quarry::primitives::{COIN, Encode, OutPoint, Script, TxOut, Txid, UncheckedAmount};
-use quarry::rpc::Client;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use quarry_core::primitives::{COIN, Encode, OutPoint, Script, TxOut, Txid, UncheckedAmount};
+use quarry_node::rpc::Client;
 use serde_json::{Value, json};
 use test_support::block;
 use test_support::harness::{kill_command, wait_until};

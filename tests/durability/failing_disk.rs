@@ -5,11 +5,11 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use quarry::consensus::ChainSpec;
-use quarry::node::write_record;
-use quarry::os::files::unfinished;
-use quarry::primitives::Encode;
-use quarry::wallet::GAP_LIMIT;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::os::files::temp_path;
+use quarry_core::primitives::Encode;
+use quarry_node::node::write_record;
+use quarry_node::wallet::GAP_LIMIT;
 use test_support::harness::{sized, text_of};
 
 use crate::fixtures::{old_chain, wallet_template};
@@ -152,7 +152,7 @@ fn failed_write_leaves_the_wallet_intact() {
             let datadir = DataDir::copy_of(&before.path);
             let (phrase, known) = (datadir.ok(&["wallet", "phrase"]), addresses(&datadir));
             let file = datadir.path.join(name);
-            let paths = [&file, &unfinished(&file), &datadir.path];
+            let paths = [&file, &temp_path(&file), &datadir.path];
             let paths = paths.map(|path| path.display().to_string());
             let injection = Injection::new(call, "error=EIO", &nth.to_string(), &paths);
             let output = injection.run(&datadir, &["create-wallet"]);

@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use quarry::primitives::unix_now;
+use quarry_core::primitives::unix_now;
 use tempfile::TempDir;
 
 use crate::support::{DataDir, Quarry, has_program, skipped, system};

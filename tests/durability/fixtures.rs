@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 
-use quarry::chain::{self, ChainHandle, ChainOptions, SettableClock};
-use quarry::consensus::ChainSpec;
-use quarry::keys::Address;
-use quarry::mempool::{self, MempoolHandle, Policy, TxSource};
-use quarry::miner::generate_blocking;
-use quarry::node::write_record;
-use quarry::primitives::{Block, Encode, PubkeyHash, Transaction};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Block, Encode, PubkeyHash, Transaction};
+use quarry_node::chain::{self, ChainHandle, ChainOptions, SettableClock};
+use quarry_node::mempool::{self, MempoolHandle, Policy, TxSource};
+use quarry_node::miner::generate_blocking;
+use quarry_node::node::write_record;
 use tempfile::TempDir;
 use test_support::block::{OwnCoin, key, signed, to_us};
 

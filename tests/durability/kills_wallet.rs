@@ -4,7 +4,7 @@ use std::fs;
 use std::thread::sleep;
 use std::time::Duration;
 
-use quarry::os::files::unfinished;
+use quarry_core::os::files::temp_path;
 use test_support::harness::output_of;
 use test_support::rng::Rng;
 
@@ -82,7 +82,7 @@ impl WalletFixture {
             _ => (&["create-wallet"], SHORT),
         };
         let wallet = self.datadir.path.join("wallet.json");
-        let (temporary, log) = (unfinished(&wallet), wallet.with_extension("json.sent"));
+        let (temporary, log) = (temp_path(&wallet), wallet.with_extension("json.sent"));
         let length = || fs::metadata(&log).map_or(0, |file| file.len());
         let before = length();
         // Most new addresses only append a line to the wallet journal.

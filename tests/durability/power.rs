@@ -13,8 +13,8 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 
-use quarry::primitives::Encode;
-use quarry::rpc::NodeFile;
+use quarry_core::primitives::Encode;
+use quarry_node::rpc::NodeFile;
 use serde_json::{Value, json};
 use test_support::rng::Rng;
 

@@ -21,8 +21,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
-use quarry::primitives::unix_now;
-use quarry::rpc::{Client, NodeFile};
+use quarry_core::primitives::unix_now;
+use quarry_node::rpc::{Client, NodeFile};
 use serde_json::{Value, json};
 use test_support::harness::{TIMEOUT, holds_within, resident_kib};
 

@@ -1,6 +1,6 @@
 //! A student who uses the API of a class, as the student's page does.
 
-use quarry::primitives::sha256d;
+use quarry_core::primitives::sha256d;
 use serde_json::{Value, json};
 use test_support::cli::wait_until;
 

@@ -84,7 +84,7 @@ fn nodes_behind_two_nats_connect_only_with_upnp() {
     let (mut host, mut guest) = (lan.node(2, "regtest", &[]), lan.node(3, "", &[]));
     let invitation = format!(
         "{}@11.0.0.1:7667",
-        quarry::consensus::ChainSpec::regtest().chain_id()
+        quarry_core::consensus::ChainSpec::regtest().chain_id()
     );
     host.up(&[]);
     host.ok(&["mine", "3"]);

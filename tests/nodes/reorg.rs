@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 
-use quarry::consensus::ChainSpec;
-use quarry::node::write_record;
-use quarry::primitives::{Amount, Block, Encode, PubkeyHash, Script, TxOut};
-use quarry::rpc::Client;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Amount, Block, Encode, PubkeyHash, Script, TxOut};
+use quarry_node::node::write_record;
+use quarry_node::rpc::Client;
 use serde_json::{Value, json};
 use test_support::block;
 
