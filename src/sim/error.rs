@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use quarry_core::primitives::Amount;
+use quarry_core::util::input::excerpt;
 
 /// A lab operation failed.
 #[derive(Debug, thiserror::Error)]
@@ -112,7 +113,7 @@ impl LabError {
 
     /// Returns the error for a double spend of a payment that does not exist.
     pub fn unknown_payment(name: &str) -> Self {
-        let name: String = name.chars().take(80).collect();
+        let name = excerpt(name);
         Self::invalid(format!(
             "no payment of this network has the txid or label '{name}'; make that payment first"
         ))

@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-use quarry_core::util::input::escape_controls;
+use quarry_core::util::input::{escape_controls, truncate};
 use quarry_core::util::units::format_duration;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use serde::Deserialize;
@@ -167,7 +167,8 @@ impl Running {
 fn parse(line: &[u8], now: Situation, event: &str) -> Result<Choice, String> {
     let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
     let Ok(Answer { r#do: choice }) = serde_json::from_slice(line) else {
-        let text = String::from_iter(String::from_utf8_lossy(line).trim().chars().take(SHOWN));
+        let text = String::from_utf8_lossy(line);
+        let text = truncate(text.trim(), SHOWN);
         return Err(format!(
             "answered `{}` to {event}; expected one line such as {{\"do\":\"wait\"}}, with wait, \
              adopt, match or override; other output belongs on standard error",

@@ -1,6 +1,5 @@
 //! The `faucet` and `reorg` commands, which call the RPC methods of the same names on regtest.
 
-use quarry_core::consensus::ChainSpec;
 use quarry_node::rpc::Client;
 use quarry_node::rpc::results::{Faucet, Reorg};
 use serde_json::json;
@@ -46,7 +45,7 @@ pub(super) fn reorg(context: &Context, args: &ReorgArgs) -> CliResult {
 }
 
 fn regtest_node(context: &Context, command: &str) -> CliResult<Client> {
-    if context.spec != ChainSpec::regtest() {
+    if !context.spec.is_regtest() {
         return Err(CliError::Usage(format!(
             "{command} works only on regtest, but the network is '{}': add --chain regtest",
             context.spec.name

@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crossterm::cursor::{MoveToColumn, MoveUp};
 use crossterm::queue;
 use crossterm::terminal::{self, Clear, ClearType};
+use quarry_core::util::input;
 use quarry_core::util::input::escape_controls;
 use rustix::process::getpgrp;
 use rustix::termios::tcgetpgrp;
@@ -134,7 +135,7 @@ fn shorten(line: &str, width: usize) -> String {
     if line.chars().count() <= width {
         return line.to_owned();
     }
-    let kept: String = line.chars().take(width.saturating_sub(1)).collect();
+    let kept = input::truncate(line, width.saturating_sub(1));
     let end = kept.rfind(' ').map_or(kept.len(), |space| space + 1);
     format!("{}…", &kept[..end])
 }

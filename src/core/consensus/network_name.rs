@@ -1,5 +1,7 @@
 //! Validation of network names. A network's name is also its subdirectory in the data directory.
 
+use crate::util::input::excerpt;
+
 /// Reserved names: the built-in networks, and the data directory's subdirectories for `quarry
 /// network` nodes and named wallets.
 const RESERVED: [&str; 4] = ["dev", "regtest", "network", "wallets"];
@@ -22,7 +24,7 @@ pub fn check_network_name(name: &str) -> Result<(), NetworkNameError> {
     if fits && !RESERVED.contains(&name) {
         Ok(())
     } else {
-        Err(NetworkNameError(name.chars().take(80).collect()))
+        Err(NetworkNameError(excerpt(name)))
     }
 }
 

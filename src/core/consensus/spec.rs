@@ -150,6 +150,11 @@ impl ChainSpec {
         }
     }
 
+    /// Whether this is [`Self::regtest`] in every field. A network that only has its name is not.
+    pub fn is_regtest(&self) -> bool {
+        *self == Self::regtest()
+    }
+
     /// Maximum transaction size in bytes.
     pub fn max_tx_size(&self) -> u32 {
         self.max_block_size.min(MAX_TX_SIZE)

@@ -8,6 +8,7 @@ use super::spec::{ChainSpec, GenesisPayout, GenesisSpec, Retarget};
 use crate::keys::{Address, AddressError};
 use crate::primitives::{Amount, CompactTarget, MAX_MONEY};
 use crate::util::input;
+use crate::util::input::excerpt;
 
 /// An error parsing or validating a chain spec.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -251,7 +252,7 @@ impl ChainSpec {
 fn value(field: &'static str, found: &str, expected: &str) -> SpecError {
     SpecError::Value {
         field,
-        found: format!("'{}'", found.chars().take(80).collect::<String>()),
+        found: format!("'{}'", excerpt(found)),
         expected: expected.to_owned(),
     }
 }

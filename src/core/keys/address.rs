@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::primitives::{PubkeyHash, sha256d};
+use crate::util::input::excerpt;
 
 /// Length of a decoded address: version, key hash and checksum.
 const DECODED_LEN: usize = 25;
@@ -96,7 +97,7 @@ impl Address {
     /// # Errors
     /// Returns an [`AddressError`] that quotes the input and describes the problem.
     pub fn parse(text: &str, version: u8) -> Result<Self, AddressError> {
-        let shown: String = text.chars().take(80).collect();
+        let shown = excerpt(text);
         if is_bech32(text) {
             return Err(AddressError::Bech32 { text: shown });
         }
@@ -153,7 +154,7 @@ fn not_base58(text: &str, error: &bs58::decode::Error) -> AddressError {
     };
     let character = text.get(index..).and_then(|rest| rest.chars().next());
     AddressError::Character {
-        text: text.chars().take(80).collect(),
+        text: excerpt(text),
         character: character.unwrap_or(char::REPLACEMENT_CHARACTER),
         position: index + 1,
     }

@@ -1,5 +1,6 @@
 //! Amounts in satoshis (1 coin = 10^8 satoshis).
 
+use crate::util::input::excerpt;
 use std::fmt;
 use std::iter;
 use std::str::FromStr;
@@ -101,7 +102,7 @@ impl FromStr for Amount {
     type Err = AmountError;
 
     fn from_str(text: &str) -> Result<Self, AmountError> {
-        let shown = || text.chars().take(40).collect::<String>();
+        let shown = || excerpt(text);
         if text.starts_with('-') {
             return Err(AmountError::Negative(shown()));
         }

@@ -3,6 +3,7 @@
 //! Block hashes, txids and merkle roots are double SHA-256 and are displayed byte-reversed, as in
 //! Bitcoin. Key hashes and chain IDs are displayed in natural byte order.
 
+use crate::util::input::excerpt;
 use std::fmt;
 use std::str::FromStr;
 
@@ -40,7 +41,7 @@ fn parse_hex<const N: usize>(text: &str) -> Result<[u8; N], HashParseError> {
     match hex::decode_to_slice(text, &mut bytes) {
         Ok(()) => Ok(bytes),
         Err(_) => Err(HashParseError {
-            text: text.chars().take(80).collect(),
+            text: excerpt(text),
             expected: 2 * N,
         }),
     }

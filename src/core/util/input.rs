@@ -24,6 +24,8 @@ const QUOTES: [(char, char); 7] = [
     ('«', '»'),
 ];
 
+/// Enough for a hash or an address with a typing error.
+const MAX_EXCERPT_CHARS: usize = 80;
 /// Maximum length of a TOML parser's message, which may quote a value of any length.
 const MAX_MESSAGE_CHARS: usize = 400;
 /// Maximum length of the source line that a TOML error quotes.
@@ -191,10 +193,21 @@ pub fn position(text: &str, offset: usize) -> String {
     format!("line {} (`{}`)", index + 1, shorten(&shown, MAX_LINE_CHARS))
 }
 
+/// Returns the first `max_chars` characters of `text`.
+pub fn truncate(text: &str, max_chars: usize) -> &str {
+    let end = text.char_indices().nth(max_chars);
+    end.map_or(text, |(end, _)| &text[..end])
+}
+
+/// Returns as much of a rejected input, which may have any length, as an error quotes.
+pub fn excerpt(text: &str) -> String {
+    truncate(text, MAX_EXCERPT_CHARS).to_owned()
+}
+
 fn shorten(text: &str, max_chars: usize) -> String {
-    match text.char_indices().nth(max_chars) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
+    match truncate(text, max_chars) {
+        start if start.len() < text.len() => format!("{start}…"),
+        whole => whole.to_owned(),
     }
 }
 
@@ -236,6 +249,12 @@ mod tests {
     fn quoted_text_keeps_its_script_and_escapes_its_controls() {
         assert_eq!(quoted("क्रम น้ำ"), "\"क्रम น้ำ\"");
         assert_eq!(quoted("a\"\r\n\u{202e}"), r#""a\"\r\n\u{202e}""#);
+    }
+
+    #[test]
+    fn text_is_truncated_between_characters() {
+        assert_eq!([0, 2, 9].map(|max| truncate("äöü", max)), ["", "äö", "äöü"]);
+        assert_eq!(excerpt(&"é".repeat(81)), "é".repeat(80));
     }
 
     const ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";

@@ -1,5 +1,6 @@
 //! Durations, sizes and bandwidths as users type them, such as `200ms` and `1mbit`.
 
+use super::input::excerpt;
 use std::time::Duration;
 
 /// Duration units, each with its length in seconds.
@@ -41,10 +42,6 @@ fn quantity(text: &str, units: &[(&str, f64)]) -> Option<f64> {
     }
 }
 
-fn shortened(text: &str) -> String {
-    text.chars().take(40).collect()
-}
-
 /// Parses a duration such as `200ms`, `1.5s` or `10m`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let duration = quantity(text, &TIME_UNITS).map(Duration::try_from_secs_f64);
@@ -52,7 +49,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         format!(
             "invalid duration '{}': expected a number and a unit, such as 200ms, 2s, 5m, 3h \
              or 1d",
-            shortened(text)
+            excerpt(text)
         )
     })
 }
@@ -78,7 +75,7 @@ pub fn parse_bandwidth(text: &str) -> Result<u64, String> {
         format!(
             "invalid bandwidth '{}': expected a positive number and a unit, such as 56kbit, \
              10Mbps or 1MB/s",
-            shortened(text)
+            excerpt(text)
         )
     })
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
+use quarry_core::util::input::excerpt;
 use quarry_sim::error::LabError;
 use quarry_sim::model::config::{BackendKind, LabConfig};
 use quarry_sim::model::status::{LessonEntry, Lessons};
@@ -114,7 +115,7 @@ impl Course {
         let found = named(name.trim()).or_else(|| named(&format!("{}.toml", name.trim())));
         found.cloned().map(Program::from).ok_or_else(|| {
             let names = Vec::from_iter(self.lessons().iter().map(|own| entry(own).name));
-            let name = String::from_iter(name.chars().take(80));
+            let name = excerpt(name);
             LabError::invalid(format!(
                 "this lab has no lesson '{name}'; choose one of {}",
                 names.join(", ")

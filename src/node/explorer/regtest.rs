@@ -1,19 +1,17 @@
 //! What the explorer knows about a development chain: its tools and its well-known addresses.
 
-use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{PubkeyHash, Txid};
 
 use super::site::Site;
 use crate::miner::{AutoMining, MinerHandle, Regtest, faucet_payout};
 
-fn is_regtest(site: &Site) -> bool {
-    **site.reader().spec() == ChainSpec::regtest()
-}
-
 /// Returns the regtest tools, or `None` on another network.
 pub(super) fn tools(site: &Site) -> Option<Regtest> {
     let context = &site.context;
-    let miner = context.miner.as_ref().filter(|_| is_regtest(site))?;
+    let miner = context
+        .miner
+        .as_ref()
+        .filter(|_| site.reader().spec().is_regtest())?;
     Some(miner.regtest(&context.chain, &context.mempool))
 }
 
@@ -25,7 +23,7 @@ pub(super) fn auto_mining(site: &Site) -> AutoMining {
 
 /// Names the owner of an address, if it is the faucet or a test account.
 pub(super) fn label(site: &Site, owner: PubkeyHash) -> Option<String> {
-    if owner == faucet_payout() && is_regtest(site) {
+    if owner == faucet_payout() && site.reader().spec().is_regtest() {
         return Some("faucet".to_owned());
     }
     let mut accounts = site.config.test_accounts.iter();

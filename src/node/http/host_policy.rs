@@ -5,6 +5,7 @@
 //! a request carries the page's name in `Host`, so names that are not configured are rejected. IP
 //! addresses cannot be rebound and are always allowed.
 
+use quarry_core::util::input::excerpt;
 use std::net::IpAddr;
 
 use axum::http::header::{HOST, ORIGIN};
@@ -53,9 +54,7 @@ impl HostPolicy {
             return Err(HostRejection::BadHost);
         }
         if !self.is_allowed(authority.host()) {
-            return Err(HostRejection::ForeignHost(
-                authority.host().chars().take(64).collect(),
-            ));
+            return Err(HostRejection::ForeignHost(excerpt(authority.host())));
         }
         match single(headers, &ORIGIN).map_err(|_| HostRejection::ForeignOrigin)? {
             Some(origin) if !is_same_origin(origin, host) => Err(HostRejection::ForeignOrigin),

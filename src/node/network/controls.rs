@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use libp2p::PeerId;
+use quarry_core::util::input::truncate;
 use quarry_core::util::units::{parse_bandwidth, parse_duration};
 use thiserror::Error;
 
@@ -189,7 +190,7 @@ fn parse_id(text: &str) -> Option<PeerId> {
 
 /// Limits the input that an error message repeats.
 fn shortened(text: &str) -> String {
-    text.chars().take(160).collect()
+    truncate(text, 160).to_owned()
 }
 
 #[cfg(test)]

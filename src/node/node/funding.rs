@@ -20,7 +20,7 @@ pub(super) fn test_accounts(spec: &ChainSpec) -> Vec<PubkeyHash> {
         let keys = test_keys(Branch::External, MAX_TEST_ACCOUNTS).into_iter();
         keys.map(|key| key.public_key().pubkey_hash()).collect()
     });
-    if *spec == ChainSpec::regtest() {
+    if spec.is_regtest() {
         ACCOUNTS.clone()
     } else {
         Vec::new()

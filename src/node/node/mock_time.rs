@@ -3,8 +3,6 @@
 //! The mock time ends with its process, but the blocks that it dated stay. On the system clock, no
 //! further block could be mined until that date.
 
-use quarry_core::consensus::ChainSpec;
-
 use crate::chain::{ChainReader, SettableClock};
 
 /// Sets the mock time to that of the tip, if a regtest chain cannot be extended at the clock's time.
@@ -13,7 +11,7 @@ pub(super) fn resume(clock: &SettableClock, chain: &ChainReader) -> Option<u32> 
     let spec = chain.spec();
     let median = chain.parent_context().median_time_past;
     let latest = clock.clock()().saturating_add(spec.max_future_drift.into());
-    if **spec != ChainSpec::regtest() || u64::from(median) < latest {
+    if !spec.is_regtest() || u64::from(median) < latest {
         return None;
     }
     let time = chain.tip().header.time.max(median);

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
-use quarry_core::consensus::ChainSpec;
 use quarry_core::util::log;
 use tokio::sync::broadcast;
 use tokio::time::{sleep, timeout};
@@ -399,7 +398,7 @@ impl Starting<'_> {
             clock: self.time.clock(),
             started: self.started,
             // `setmocktime` is for tests, so it is available only on regtest.
-            mock_time: (self.config.spec == ChainSpec::regtest()).then(|| self.time.clone()),
+            mock_time: self.config.spec.is_regtest().then(|| self.time.clone()),
             active: ActiveCalls::default(),
             database: self.config.network_dir().database(),
             set_debug_log: telemetry::set_debug,

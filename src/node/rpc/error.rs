@@ -4,6 +4,7 @@
 use std::fmt::Display;
 
 use quarry_core::keys::AddressError;
+use quarry_core::util::input::excerpt;
 use serde_json::{Value, json};
 
 use crate::chain::SubmitError;
@@ -123,7 +124,7 @@ impl RpcError {
 
     /// An invalid address, in the Bitcoin Core wording that clients match on.
     pub(crate) fn invalid_address(text: &str, error: &AddressError) -> Self {
-        let text = truncated(text);
+        let text = excerpt(text);
         Self::not_found(format!("Invalid Bitcoin address: {text} ({error})"))
     }
 
@@ -269,11 +270,6 @@ impl From<DescriptorError> for RpcError {
 /// Maps a failed database read to error -20.
 pub(crate) fn db_read<T, E: Display>(result: Result<T, E>) -> Result<T, RpcError> {
     result.map_err(|error| RpcError::new(code::DATABASE_ERROR, format!("database: {error}")))
-}
-
-/// Truncates user input for quoting in an error message.
-pub(crate) fn truncated(text: &str) -> String {
-    text.chars().take(80).collect()
 }
 
 impl From<PsbtError> for RpcError {

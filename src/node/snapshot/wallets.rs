@@ -44,8 +44,7 @@ fn keeps_ids(
     spec: &ChainSpec,
     has_had_peers: bool,
 ) -> bool {
-    *spec != ChainSpec::regtest()
-        && (has_had_peers || wallet.has_paid_with_peers(spec.chain_id(), saved))
+    !spec.is_regtest() && (has_had_peers || wallet.has_paid_with_peers(spec.chain_id(), saved))
 }
 
 /// Checks that every wallet opens. Returns the warnings about the payment IDs that the snapshot lacks.

@@ -5,8 +5,7 @@ use std::collections::hash_map::Entry;
 use std::ops::{Deref, RangeInclusive};
 
 use quarry_core::util::format;
-use quarry_core::util::input::is_direction_mark;
-use quarry_core::util::input::quoted;
+use quarry_core::util::input::{is_direction_mark, quoted, truncate};
 
 use super::config::{LabConfig, MAX_LISTED_NODES, NodeGroup};
 use super::values::{MAX_NAME_LENGTH, NodeRef};
@@ -60,10 +59,10 @@ pub fn check_name(name: &str) -> Result<(), LabError> {
     } else {
         return Ok(());
     };
-    let name: String = name.chars().take(2 * MAX_STUDENT_NAME_LENGTH).collect();
+    let name = truncate(name, 2 * MAX_STUDENT_NAME_LENGTH);
     Err(LabError::invalid(format!(
         "node name {} {fault}",
-        quoted(&name)
+        quoted(name)
     )))
 }
 
@@ -134,11 +133,7 @@ impl NodeNames {
     /// Returns `wanted` if no node or group has that name, and otherwise a variant such as `Ada (2)`.
     /// The name of the node `except` counts as free.
     pub(crate) fn free_variant(&self, wanted: &str, except: Option<usize>) -> String {
-        let stem = String::from_iter(
-            wanted
-                .chars()
-                .take(MAX_STUDENT_NAME_LENGTH - " (999)".len()),
-        );
+        let stem = truncate(wanted, MAX_STUDENT_NAME_LENGTH - " (999)".len());
         let numbered = (2..=self.index.len() + 2).map(|number| format!("{stem} ({number})"));
         let is_free = |name: &String| {
             let used = self.index.get(&name.to_ascii_lowercase());

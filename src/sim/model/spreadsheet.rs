@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::io::Read;
 
 use csv::{ByteRecord, Reader, ReaderBuilder, StringRecord};
-use quarry_core::util::input::clean;
+use quarry_core::util::input::{clean, excerpt};
 
 /// The number of rows, such as a title, among which the header must be.
 pub const MAX_HEADER_ROW: usize = 20;
@@ -34,7 +34,7 @@ pub fn cell(text: &str) -> Cow<'_, str> {
 
 /// The start of a cell, for an error message.
 pub fn shown(cell: &str) -> String {
-    format!("{:?}", String::from_iter(cell.chars().take(40)))
+    format!("{:?}", excerpt(cell))
 }
 
 /// Whether a cell says that there is no value, as people, R, pandas, Julia and databases write that.

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use quarry_core::primitives::Amount;
+use quarry_core::util::input::truncate;
 use quarry_core::util::units::{
     format_bandwidth, format_duration, parse_bandwidth, parse_duration,
 };
@@ -103,7 +104,7 @@ impl FromStr for NodeRef {
     fn from_str(text: &str) -> Result<Self, String> {
         match text.trim() {
             "" => Err("expected a node's number or name".to_owned()),
-            text => Ok(Self(text.chars().take(MAX_NAME_LENGTH).collect())),
+            text => Ok(Self(truncate(text, MAX_NAME_LENGTH).to_owned())),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quarry_core::consensus::{ChainSpec, Retarget};
+use quarry_core::consensus::Retarget;
 use quarry_lab::nodes::{Attachment, NodeSource, Target};
 use quarry_lab::session::Source;
 use quarry_sim::model::config::{BackendKind, LabConfig};
@@ -107,7 +107,7 @@ fn config(context: &Context, flags: &LabArgs, targets: usize) -> CliResult<LabCo
             )));
         }
     }
-    let is_paced = chain != ChainSpec::regtest() || flags.block_time.is_some();
+    let is_paced = !chain.is_regtest() || flags.block_time.is_some();
     Ok(LabConfig {
         // With a block time, `resume` can start the miners that --no-mine has paused.
         block_time: flags.block_time.or(flags.no_mine.then_some(spacing)),

@@ -178,7 +178,7 @@ pub(super) fn config_on(
         None => vec![1.0 / count as f64; count],
     };
     // Regtest has no difficulty to pace, and its subsidy soon halves to zero.
-    let mining = !args.no_mine && chain != ChainSpec::regtest();
+    let mining = !args.no_mine && !chain.is_regtest();
     let has_traffic = mining
         && chain.coinbase_maturity <= MAX_MATURITY_FOR_DEFAULT_TRAFFIC
         && chain.subsidy >= ChainSpec::dev().subsidy;

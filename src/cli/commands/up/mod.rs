@@ -18,7 +18,6 @@ use std::time::Duration;
 use accounts::Accounts;
 use banner::Summary;
 pub(super) use join::join;
-use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::PubkeyHash;
 use quarry_node::network::Installation;
 use quarry_node::node::{
@@ -259,7 +258,7 @@ fn rpc_users(texts: &[String]) -> CliResult<Vec<RpcUser>> {
 }
 
 fn is_on_regtest(context: &Context) -> bool {
-    context.spec == ChainSpec::regtest()
+    context.spec.is_regtest()
 }
 
 /// Returns true if CPU mining is enabled. On regtest it is opt-in: as in Bitcoin Core, blocks are

@@ -7,7 +7,7 @@ use maud::{DOCTYPE, Markup, html};
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, BlockHash, PubkeyHash, Txid, UncheckedAmount};
 use quarry_core::util::format::tail;
-use quarry_core::util::input::escape_controls;
+use quarry_core::util::input::{escape_controls, excerpt};
 use quarry_core::util::units::format_duration;
 use serde::Deserialize;
 
@@ -193,5 +193,5 @@ pub(super) fn value(value: UncheckedAmount) -> String {
 
 /// Truncates user input for display in an error message.
 pub(super) fn shown(text: &str) -> String {
-    escape_controls(&text.chars().take(80).collect::<String>())
+    escape_controls(&excerpt(text))
 }

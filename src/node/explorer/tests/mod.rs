@@ -66,7 +66,7 @@ impl Site {
         let runtime = Runtime::new().expect("a runtime");
         let mempool = Running::over(&chain);
         let stop = CancellationToken::new();
-        let miner = (**chain.reader().spec() == ChainSpec::regtest()).then(|| {
+        let miner = chain.reader().spec().is_regtest().then(|| {
             let (handle, mempool) = (chain.handle().clone(), mempool.handle().clone());
             miner::spawn(miner::testing::config(1), handle, mempool, chain.as_clock())
                 .expect("the miner starts")

@@ -7,6 +7,7 @@ use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 
 use crate::network::error::AddressError;
+use quarry_core::util::input::excerpt;
 
 /// Maximum length of an address string. A host name has up to 253 bytes and a peer ID 52.
 const MAX_INPUT: usize = 512;
@@ -49,14 +50,11 @@ impl Route {
     /// [`AddressError`] with the input and the reason.
     pub(crate) fn parse(input: &str) -> Result<Self, AddressError> {
         Self::parse_with(input, Some(DEFAULT_PORT)).map_err(|reason| AddressError {
-            input: input
-                .chars()
-                .take(if input.len() > MAX_INPUT {
-                    80
-                } else {
-                    MAX_INPUT
-                })
-                .collect(),
+            input: if input.len() > MAX_INPUT {
+                excerpt(input)
+            } else {
+                input.to_owned()
+            },
             reason: format!("{reason}; {FORMATS}"),
         })
     }

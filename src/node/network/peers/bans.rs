@@ -13,6 +13,7 @@ use libp2p::PeerId;
 use serde::{Deserialize, Serialize};
 
 use crate::network::error::AddressError;
+use quarry_core::util::input::excerpt;
 
 /// Maximum bans; the earliest to expire is evicted.
 pub(super) const MAX_BANS: usize = 1_000;
@@ -56,7 +57,7 @@ impl FromStr for Subnet {
     /// Parses `10.0.0.7`, `10.0.0.0/8`, `10.0.0.0/255.0.0.0`, or an IPv6 address or prefix.
     fn from_str(text: &str) -> Result<Self, AddressError> {
         let fail = || AddressError {
-            input: text.chars().take(80).collect(),
+            input: excerpt(text),
             reason: "expected a peer ID, an IP such as 10.0.0.7, or a subnet such as 10.0.0.0/8"
                 .into(),
         };

@@ -11,6 +11,7 @@ use thiserror::Error;
 
 use crate::network::discovery::is_quic;
 use crate::network::limits::DIAL_TIMEOUT;
+use quarry_core::util::input::truncate;
 
 /// The root cause of a failed TCP connection.
 #[derive(Debug, Error)]
@@ -50,7 +51,7 @@ impl TcpError {
 pub(crate) fn short_reason(error: &(dyn Error + 'static)) -> String {
     let text = root_cause(error).to_string();
     let text = text.split(" (os error").next().unwrap_or_default();
-    text.chars().take(200).collect()
+    truncate(text, 200).to_owned()
 }
 
 fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {

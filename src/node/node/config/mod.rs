@@ -103,7 +103,7 @@ impl Config {
         Self {
             // mDNS is off by default on regtest, so that a test does not reorganise to the longer
             // chain of another test on the same LAN.
-            mdns: !settings.no_mdns.unwrap_or(spec == ChainSpec::regtest()),
+            mdns: !settings.no_mdns.unwrap_or(spec.is_regtest()),
             datadir,
             spec,
             auto_mining: settings.auto_mining(),

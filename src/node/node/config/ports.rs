@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::str::FromStr;
 
 use quarry_core::util::input;
+use quarry_core::util::input::excerpt;
 use serde::{Deserialize, Deserializer};
 
 use super::values;
@@ -114,7 +115,7 @@ impl FromStr for ListenAt {
         } else if let Ok(port) = text.parse::<u16>() {
             (None, Some(port))
         } else {
-            return Err(ListenAtError(text.chars().take(80).collect()));
+            return Err(ListenAtError(excerpt(text)));
         };
         Ok(Self { ip, port })
     }

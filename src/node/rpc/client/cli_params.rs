@@ -3,10 +3,11 @@
 
 use serde_json::{Map, Value};
 
-use crate::rpc::error::{RpcError, truncated};
+use crate::rpc::error::RpcError;
 use crate::rpc::methods;
 use crate::rpc::schema::method::Kind;
 use crate::rpc::server::duplicate_keys::reject_duplicate_keys;
+use quarry_core::util::input::excerpt;
 
 /// Converts positional arguments, as in `getblockhash 5`.
 ///
@@ -75,7 +76,7 @@ fn value(param: Option<(&str, Kind)>, text: &str) -> Result<Value, RpcError> {
             | Kind::ListOrObject
             | Kind::IntegerOrList,
         )) => serde_json::from_str(text).map_err(|_| {
-            let text = truncated(text);
+            let text = excerpt(text);
             RpcError::invalid_parameter(format!(
                 "{name}: '{text}' is not valid JSON; expected a value such as 5, true or [\"a\"]"
             ))

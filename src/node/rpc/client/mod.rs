@@ -18,6 +18,7 @@ use zeroize::Zeroizing;
 
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::server::cookie::{COOKIE_FILE, Cookie};
+use quarry_core::util::input::truncate;
 
 use node_file::{NODE_FILE, NodeFile};
 
@@ -321,7 +322,7 @@ impl Client {
             .read_to_string();
         let body = body.map_err(|error| self.failure(error))?;
         serde_json::from_str(&body).map_err(|_| {
-            let text: String = body.trim().chars().take(200).collect();
+            let text = truncate(body.trim(), 200);
             self.bad_response(format!("HTTP {status}: {text}"))
         })
     }

@@ -1,6 +1,7 @@
 //! Converts amounts to and from JSON as exact decimals, never through floating point.
 
 use quarry_core::primitives::{Amount, AmountError};
+use quarry_core::util::input::excerpt;
 use serde_json::{Number, Value};
 
 /// Largest accepted exponent in scientific notation. Valid amounts span 1e-8 to 21e6, so this
@@ -36,7 +37,7 @@ pub(crate) fn parse_amount(text: &str) -> Result<Amount, AmountError> {
     let Some((mantissa, exponent)) = text.split_once(['e', 'E']) else {
         return text.parse();
     };
-    let not_a_number = || AmountError::NotANumber(text.chars().take(40).collect());
+    let not_a_number = || AmountError::NotANumber(excerpt(text));
     let exponent: i32 = exponent.parse().map_err(|_| not_a_number())?;
     if exponent.abs() > MAX_EXPONENT || mantissa.len() > 64 {
         return Err(not_a_number());

@@ -5,12 +5,12 @@ use std::time::Duration;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::os::process::resident_bytes;
-use quarry_core::util::input::trim;
+use quarry_core::util::input::{excerpt, trim};
 use serde_json::{Value, json};
 use tracing::{Level, enabled};
 
 use super::{by_category, find};
-use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::error::{RpcError, code};
 use crate::rpc::schema::core_methods::reason;
 use crate::rpc::schema::method::{
     Call, Kind, Method, Param, RpcResult, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional, required,
@@ -163,7 +163,7 @@ fn help(call: &Call<'_>) -> RpcResult {
         ))),
         // As in Bitcoin Core, this is not an error: clients probe for methods by reading the text.
         None => {
-            let rendered = truncated(name);
+            let rendered = excerpt(name);
             let note =
                 reason(name).map_or_else(String::new, |why| format!(" (not supported: {why})"));
             Ok(json!(format!("help: unknown command: {rendered}{note}")))
@@ -202,7 +202,7 @@ fn micros(duration: Duration) -> u64 {
 
 fn getmemoryinfo(call: &Call<'_>) -> RpcResult {
     if let Some(mode) = call.args.text("mode").filter(|mode| *mode != "stats") {
-        let mode: String = mode.chars().take(40).collect();
+        let mode = excerpt(mode);
         return Err(RpcError::invalid_parameter(format!("unknown mode {mode}")));
     }
     let locked = json!({
@@ -262,7 +262,7 @@ fn logging(call: &Call<'_>) -> RpcResult {
         let is_all = |name: &str| matches!(name, "all" | "1");
         let unknown = |name: &&&str| !is_all(name) && !LOG_CATEGORIES.contains(*name);
         if let Some(unknown) = wanted.iter().find(unknown) {
-            let unknown: String = unknown.chars().take(40).collect();
+            let unknown = excerpt(unknown);
             let message = format!("unknown logging category {unknown}");
             return Err(RpcError::invalid_parameter(message));
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
-use quarry_core::util::input::trim;
+use quarry_core::util::input::{trim, truncate};
 use serde_json::json;
 
 use crate::chain::PreparedBlock;
@@ -197,7 +197,7 @@ fn transaction(call: &Call<'_>, text: &str) -> Result<Arc<Transaction>, RpcError
             .ok_or_else(|| RpcError::not_found(format!("Transaction {text} not in mempool.")));
     }
     let failed = |error: &dyn std::fmt::Display| {
-        let rendered: String = text.chars().take(MAX_QUOTED_CHARS).collect();
+        let rendered = truncate(text, MAX_QUOTED_CHARS);
         RpcError::new(
             code::DESERIALIZATION_ERROR,
             format!(

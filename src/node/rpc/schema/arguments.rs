@@ -5,11 +5,11 @@ use std::str::FromStr;
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, AmountError, BlockHash, PubkeyHash, Txid};
-use quarry_core::util::input::trim;
+use quarry_core::util::input::{excerpt, trim};
 use serde_json::{Map, Value};
 
 use super::param::Param;
-use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::parse_amount;
 
 /// Key that holds the leading positional arguments in a named call, as in Bitcoin Core.
@@ -96,7 +96,7 @@ impl<'a> Arguments<'a> {
         match given.keys().next() {
             Some(unknown) => Err(RpcError::new(
                 code::TYPE_ERROR,
-                format!("Unexpected key {}", truncated(unknown)),
+                format!("Unexpected key {}", excerpt(unknown)),
             )),
             None => Ok(Self { fields }),
         }
@@ -151,7 +151,7 @@ impl<'a> Arguments<'a> {
     /// A required array of strings.
     pub(crate) fn required_texts(&self, name: &str) -> Result<Vec<&str>, RpcError> {
         let not_a_text = |value: &Value| {
-            let found = truncated(&value.to_string());
+            let found = excerpt(&value.to_string());
             RpcError::new(code::TYPE_ERROR, format!("{name}: {found} is not a string"))
         };
         self.list(name)
@@ -175,12 +175,12 @@ impl<'a> Arguments<'a> {
         let number = i128::from_str(&text).map_err(|_| {
             RpcError::new(
                 code::TYPE_ERROR,
-                format!("{name}: {} is not an integer", truncated(&text)),
+                format!("{name}: {} is not an integer", excerpt(&text)),
             )
         })?;
         let in_range = T::try_from(number);
         in_range.map(Some).map_err(|_| {
-            RpcError::invalid_parameter(format!("{name}: {} is out of range", truncated(&text)))
+            RpcError::invalid_parameter(format!("{name}: {} is out of range", excerpt(&text)))
         })
     }
 
@@ -378,7 +378,7 @@ fn in_order(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value
     match named.keys().next() {
         Some(unknown) => Err(RpcError::invalid_parameter(format!(
             "Unknown named parameter {}",
-            truncated(unknown)
+            excerpt(unknown)
         ))),
         None => Ok(values),
     }
@@ -421,7 +421,7 @@ pub(crate) const fn type_name(value: &Value) -> &'static str {
 fn hash<T: FromStr>(name: &str, text: &str) -> Result<T, RpcError> {
     trim(text).parse().map_err(|_| {
         let length = text.chars().count();
-        let text = truncated(text);
+        let text = excerpt(text);
         RpcError::invalid_parameter(if length == 64 {
             format!("{name} must be hexadecimal string (not '{text}')")
         } else {

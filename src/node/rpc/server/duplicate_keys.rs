@@ -6,7 +6,8 @@ use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 
-use crate::rpc::error::{RpcError, truncated};
+use crate::rpc::error::RpcError;
+use quarry_core::util::input::excerpt;
 
 /// Rejects JSON in which any object has a duplicate key. Malformed JSON passes, so that the real
 /// parser reports the syntax error.
@@ -16,7 +17,7 @@ use crate::rpc::error::{RpcError, truncated};
 pub(crate) fn reject_duplicate_keys(json: &[u8]) -> Result<(), RpcError> {
     match serde_json::from_slice(json) {
         Ok(DuplicateKey(Some(name))) => {
-            let message = format!("Invalid parameter, duplicated name: {}", truncated(&name));
+            let message = format!("Invalid parameter, duplicated name: {}", excerpt(&name));
             Err(RpcError::invalid_parameter(message))
         }
         Ok(DuplicateKey(None)) | Err(_) => Ok(()),

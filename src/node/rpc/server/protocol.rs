@@ -18,11 +18,12 @@ use tokio_util::sync::CancellationToken;
 use crate::http::Permit;
 use crate::rpc::NodeInfo;
 use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::error::{RpcError, code};
 use crate::rpc::methods;
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::core_methods;
 use crate::rpc::schema::method::{Call, Method, RpcResult, wrap_in_place};
+use quarry_core::util::input::excerpt;
 
 use super::duplicate_keys::reject_duplicate_keys;
 use super::response_budget;
@@ -351,7 +352,7 @@ fn not_run() -> RpcError {
 }
 
 fn unknown(method: &str) -> RpcError {
-    let name = truncated(method);
+    let name = excerpt(method);
     let message = match core_methods::reason(method) {
         Some(reason) => format!("Method not found: '{name}' is not supported: {reason}"),
         None => format!("Method not found: '{name}'; use `help` to list the available methods"),

@@ -6,6 +6,7 @@ use toml::Spanned;
 use toml::de::{DeInteger, DeValue};
 
 use crate::model::names::NodeNames;
+use quarry_core::util::input::excerpt;
 
 /// The reason why a scenario is rejected.
 #[derive(Debug)]
@@ -168,7 +169,7 @@ impl<'a> Cursor<'a> {
 
     pub(super) fn expected(self, what: impl Display) -> Problem {
         let found = match self.value.get_ref() {
-            DeValue::String(text) => format!("{:?}", text.chars().take(40).collect::<String>()),
+            DeValue::String(text) => format!("{:?}", excerpt(text)),
             DeValue::Integer(number) => number.to_string(),
             DeValue::Float(number) => number.to_string(),
             DeValue::Boolean(flag) => flag.to_string(),

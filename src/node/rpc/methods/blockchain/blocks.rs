@@ -1,11 +1,12 @@
 //! Block queries: `getblock`, `getblockheader`, `getblockstats` and `getchaintxstats`.
 
 use quarry_core::primitives::{Amount, Block, BlockHash, Coin, Decode, Encode, Transaction};
+use quarry_core::util::input::excerpt;
 use serde_json::{Map, Value, json};
 
 use super::block_stats::{BlockStats, utxo_bytes};
 use crate::chain::{ChainReader, HeaderInfo, Tip};
-use crate::rpc::error::{RpcError, code, db_read, truncated};
+use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::core_types;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, SAMPLE_BLOCK, optional, required};
 
@@ -186,7 +187,7 @@ fn getblockstats(call: &Call<'_>) -> RpcResult {
             return Err(RpcError::new(code::TYPE_ERROR, message));
         };
         let Some(value) = stats.get(name) else {
-            let name = truncated(name);
+            let name = excerpt(name);
             let message = format!("Invalid selected statistic '{name}'");
             return Err(RpcError::invalid_parameter(message));
         };

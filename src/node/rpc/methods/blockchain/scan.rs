@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Script};
+use quarry_core::util::input::excerpt;
 use serde_json::{Value, json};
 
 use crate::rpc::error::{RpcError, code, db_read};
@@ -46,7 +47,7 @@ fn scantxoutset(call: &Call<'_>) -> RpcResult {
         "abort" => Ok(json!(false)),
         "start" => start(call),
         other => {
-            let other: String = other.chars().take(40).collect();
+            let other = excerpt(other);
             Err(RpcError::invalid_parameter(format!(
                 "Invalid action '{other}'"
             )))

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quarry_core::primitives::{
     Amount, Coin, Decode, Encode, MerkleProof, OutPoint, Script, Transaction, TxOut, Txid,
 };
+use quarry_core::util::input::excerpt;
 use serde_json::{Map, Value, json};
 
 use super::utxo_digest::{SetDigest, SetHash};
@@ -139,7 +140,7 @@ fn script_of(call: &Call<'_>, coin: &Coin) -> ScriptPubKey {
 fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult {
     let hash_type = call.args.text("hash_type").unwrap_or("hash_serialized_3");
     let hash = SetHash::named(hash_type).ok_or_else(|| {
-        let other: String = hash_type.chars().take(40).collect();
+        let other = excerpt(hash_type);
         RpcError::invalid_parameter(format!(
             "'{other}' is not a valid hash_type; expected hash_serialized_3, muhash or none"
         ))

@@ -95,7 +95,7 @@ fn check_ready_to_mine(context: &RpcContext) -> Result<(), RpcError> {
     let Some(network) = &context.network else {
         return Ok(());
     };
-    if *context.spec() == ChainSpec::regtest() {
+    if context.spec().is_regtest() {
         return Ok(());
     }
     let expects_peers = context.expects_peers && !network.diagnosis().has_only_itself;

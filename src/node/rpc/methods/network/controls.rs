@@ -5,9 +5,10 @@ use std::time::Duration;
 use serde_json::{Number, Value, json};
 
 use crate::network::{AllowedPeer, ControlError, LinkRule, Shape};
-use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::error::{RpcError, code};
 use crate::rpc::results::LinkEntry;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use quarry_core::util::input::excerpt;
 
 use super::network;
 
@@ -161,7 +162,7 @@ fn link_rule(entry: &Value) -> Result<LinkRule, RpcError> {
     };
     let known = ["peer", "latency", "jitter", "bandwidth"];
     if let Some(key) = fields.keys().find(|key| !known.contains(&key.as_str())) {
-        return Err(wrong_type(&format!("Unexpected key {}", truncated(key))));
+        return Err(wrong_type(&format!("Unexpected key {}", excerpt(key))));
     }
     let number = |name: &str| match entry[name].as_f64() {
         Some(number) if number >= 0.0 => Ok(Some(number)),

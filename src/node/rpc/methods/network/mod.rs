@@ -10,6 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use quarry_core::primitives::Amount;
+use quarry_core::util::input::excerpt;
 use serde_json::{Value, json};
 
 use crate::network::{NetworkHandle, PeerDetails};
@@ -251,7 +252,7 @@ fn getnodeaddresses(call: &Call<'_>) -> RpcResult {
         .map_err(|_| RpcError::invalid_parameter("Address count out of range"))?;
     let wanted = call.args.text("network");
     if let Some(other) = wanted.filter(|name| !matches!(*name, "ipv4" | "ipv6")) {
-        let other: String = other.chars().take(40).collect();
+        let other = excerpt(other);
         let message = format!("Network not recognized: {other}");
         return Err(RpcError::invalid_parameter(message));
     }

@@ -1,10 +1,10 @@
 //! Manual peers, disconnection and bans.
 
-use quarry_core::util::input::trim;
+use quarry_core::util::input::{excerpt, trim};
 use serde_json::{Value, json};
 
 use crate::network::{BanTarget, canonical_peer_address};
-use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::error::{RpcError, code};
 use crate::rpc::results::{AddedNodeConnection, AddedNodeEntry, BanEntry};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
@@ -147,7 +147,7 @@ fn addnode(call: &Call<'_>) -> RpcResult {
 }
 
 fn unknown_command(command: &str, right: &str) -> RpcError {
-    let command: String = command.chars().take(40).collect();
+    let command = excerpt(command);
     RpcError::invalid_parameter(format!("Invalid command '{command}': expected {right}"))
 }
 
@@ -253,7 +253,7 @@ fn setban(call: &Call<'_>) -> RpcResult {
 }
 
 fn no_ban_target(text: &str) -> String {
-    let rendered = truncated(text);
+    let rendered = excerpt(text);
     format!(
         "Error: Invalid IP/Subnet: '{rendered}'; expected an IP such as 10.0.0.7, a subnet such \
          as 10.0.0.0/8, or a peer ID"

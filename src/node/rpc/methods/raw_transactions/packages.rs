@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, Decode, Transaction, Txid};
+use quarry_core::util::input::excerpt;
 use serde_json::{Map, Value, json};
 
 use super::relay::{MAX_BURN_AMOUNT, MAX_FEE_RATE, max_fee_rate};
 use crate::mempool::{Accepted, FeeRate, PackageResult, Policy, RejectError, TxSubmission};
-use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::amount;
 use crate::rpc::results::{DecimalAmount, EffectiveFees, MempoolAcceptEntry};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
@@ -180,7 +181,7 @@ fn offers(call: &Call<'_>, name: &str) -> Result<Vec<TxSubmission>, RpcError> {
             return Err(RpcError::new(code::TYPE_ERROR, message));
         };
         let failed = || {
-            let rendered = truncated(text);
+            let rendered = excerpt(text);
             let message =
                 format!("TX decode failed: {rendered} Make sure the tx has at least one input.");
             RpcError::new(code::DESERIALIZATION_ERROR, message)

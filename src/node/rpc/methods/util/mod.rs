@@ -3,7 +3,6 @@
 pub(crate) mod descriptors;
 pub(crate) mod messages;
 
-use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, Script};
 use serde_json::{Map, Value, json};
@@ -108,7 +107,7 @@ fn estimatesmartfee(call: &Call<'_>) -> RpcResult {
 }
 
 fn setfeeestimate(call: &Call<'_>) -> RpcResult {
-    if *call.context.spec() != ChainSpec::regtest() {
+    if !call.context.spec().is_regtest() {
         let message = "The fee estimate can be set only for regression testing (--chain regtest)";
         return Err(RpcError::new(code::MISC_ERROR, message));
     }

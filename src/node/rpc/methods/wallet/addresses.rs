@@ -4,11 +4,11 @@ use std::collections::{BTreeSet, HashSet};
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, PubkeyHash, Script};
-use quarry_core::util::input::trim;
+use quarry_core::util::input::{excerpt, trim};
 use serde_json::{Map, Value, json};
 
 use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code, db_read, truncated};
+use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::amount;
 use crate::rpc::results::{DecimalAmount, GetAddressBalance};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
@@ -151,7 +151,7 @@ fn getaddressbalance(call: &Call<'_>) -> RpcResult {
 fn check_type(call: &Call<'_>) -> Result<(), RpcError> {
     match call.args.text("address_type") {
         Some(kind) if kind != "legacy" => {
-            let kind: String = kind.chars().take(40).collect();
+            let kind = excerpt(kind);
             Err(RpcError::not_found(format!(
                 "Unknown address type '{kind}'; only \"legacy\" is supported"
             )))
@@ -326,7 +326,7 @@ fn getaddressesbylabel(call: &Call<'_>) -> RpcResult {
         })
         .collect();
     if found.is_empty() {
-        let wanted = truncated(wanted);
+        let wanted = excerpt(wanted);
         let message = format!("No addresses with label {wanted}");
         return Err(RpcError::new(code::WALLET_INVALID_LABEL_NAME, message));
     }

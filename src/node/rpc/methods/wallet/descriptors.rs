@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quarry_core::primitives::{OutPoint, PubkeyHash};
+use quarry_core::util::input::excerpt;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
@@ -143,7 +144,7 @@ fn parse_import(
         "keypool",
     ];
     if let Some(unknown) = fields.keys().find(|name| !KNOWN.contains(&name.as_str())) {
-        let rendered: String = unknown.chars().take(40).collect();
+        let rendered = excerpt(unknown);
         return Err(wrong(&format!("Unexpected key {rendered}")));
     }
     let text = fields.get("desc").and_then(Value::as_str);

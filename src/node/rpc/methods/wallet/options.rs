@@ -4,10 +4,11 @@ use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
 use quarry_core::primitives::{Amount, OutPoint, PubkeyHash, Transaction, hash160};
+use quarry_core::util::input::excerpt;
 use serde_json::Value;
 
 use super::addresses::address_of;
-use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::raw_transaction::{self, REPLACEABLE};
 use crate::rpc::schema::arguments::{Arguments, type_name};
 use crate::rpc::schema::method::{Call, Kind, Param, optional};
@@ -275,7 +276,7 @@ fn solvable_hashes(
     };
     let mut hashes = HashSet::new();
     for text in texts("pubkeys")? {
-        let wrong = |what| RpcError::not_found(format!("Pubkey \"{}\" {what}", truncated(text)));
+        let wrong = |what| RpcError::not_found(format!("Pubkey \"{}\" {what}", excerpt(text)));
         let key = hex::decode(text).map_err(|_| wrong("must be a hex string"))?;
         if !matches!(key.len(), 33 | 65) {
             return Err(wrong("must have a length of either 33 or 65 bytes"));
@@ -284,7 +285,7 @@ fn solvable_hashes(
     }
     // No script helps to spend a P2PKH output, so scripts are only checked.
     if let Some(text) = texts("scripts")?.iter().find(|it| hex::decode(it).is_err()) {
-        let text = truncated(text);
+        let text = excerpt(text);
         return Err(RpcError::not_found(format!("'{text}' is not hex")));
     }
     for text in texts("descriptors")? {
@@ -322,7 +323,7 @@ pub(crate) fn fee_payers(
                 match hash.and_then(|hash| positions.get(&hash)) {
                     Some(at) => *at,
                     None => {
-                        let address = truncated(address);
+                        let address = excerpt(address);
                         return wrong(format!("destination {address} not found in tx outputs"));
                     }
                 }
