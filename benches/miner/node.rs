@@ -7,7 +7,7 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, PubkeyHash};
 use quarry_node::chain::{ChainHandle, ChainOptions, ChainWriter, open, system_clock};
 use quarry_node::mempool::{self, MempoolHandle, Policy};
-use quarry_node::miner::generate_blocking;
+use quarry_node::miner::{GenerateOptions, generate_blocking};
 
 /// A chain and its mempool, both stopped on drop.
 pub struct Node {
@@ -37,7 +37,13 @@ impl Node {
         cancel: &AtomicBool,
     ) -> Option<BlockHash> {
         let mempool = Some(&self.mempool);
-        let found = generate_blocking(&self.chain, mempool, payout, count, &system_clock(), cancel);
+        let found = generate_blocking(
+            &self.chain,
+            mempool,
+            &GenerateOptions::new(payout, count),
+            &system_clock(),
+            cancel,
+        );
         assert!(found.is_ok() || cancel.load(Ordering::Relaxed));
         found.ok()?.pop()
     }

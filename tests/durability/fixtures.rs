@@ -11,7 +11,7 @@ use quarry_core::keys::Address;
 use quarry_core::primitives::{Block, Encode, PubkeyHash, Transaction};
 use quarry_node::chain::{self, ChainHandle, ChainOptions, SettableClock};
 use quarry_node::mempool::{self, MempoolHandle, Policy, TxSource};
-use quarry_node::miner::generate_blocking;
+use quarry_node::miner::{GenerateOptions, generate_blocking};
 use quarry_node::node::write_record;
 use tempfile::TempDir;
 use test_support::block::{OwnCoin, key, signed, to_us};
@@ -135,7 +135,14 @@ fn mine(
     time: &SettableClock,
 ) {
     let never = AtomicBool::new(false);
-    generate_blocking(chain, pool, payout, count, &time.clock(), &never).expect("blocks are found");
+    generate_blocking(
+        chain,
+        pool,
+        &GenerateOptions::new(payout, count),
+        &time.clock(),
+        &never,
+    )
+    .expect("blocks are found");
 }
 
 /// Opens a data directory's chain in this process, with a mock clock set to [`OLD_TIME`].

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use libp2p::identity::Keypair;
 use quarry_core::primitives::{BlockHeader, Encode, OutPoint, Transaction};
+use quarry_node::mempool::ImportOptions;
 use quarry_node::mempool::{Policy, Saved, TxSource, write_saved};
 use quarry_node::wire::{BlockGossip, BlockTransactionsRequest, Request};
 use test_support::block::{signed, to_us};
@@ -130,7 +131,12 @@ async fn downloaded_transaction_keeps_its_age_and_one_about_to_expire_stays_behi
     let path = first.datadir.dir.path().join("old.dat");
     let mut file = File::create(&path).expect("the directory is writable");
     write_saved(&mut file, saved.iter()).expect("the file is writable");
-    let import = || first.mempool.import_blocking(&path, false);
+    let options = ImportOptions {
+        use_current_time: false,
+        apply_fee_deltas: false,
+        keep_local: true,
+    };
+    let import = || first.mempool.import_blocking(&path, options);
     tokio::task::block_in_place(import).expect("the file is valid");
     all_hold("the import", 2, &[&first]).await;
 

@@ -33,9 +33,8 @@ impl ChainSpec {
         }
     }
 
-    /// Like [`Self::new_network`], but leaves the genesis block unmined, so that parameters can
-    /// still be changed.
-    #[doc(hidden)]
+    /// A new network with the rules of `dev`. Its genesis block is not mined yet, so that parameters
+    /// can still be changed.
     pub fn draft(name: &str, payout: PubkeyHash, time: u32) -> Self {
         let mut spec = Self {
             name: name.into(),
@@ -50,7 +49,6 @@ impl ChainSpec {
     /// Sets the block time in seconds. Above that of `dev`, the difficulty adjustment slows down in
     /// proportion. It never speeds up, because it must stay slow compared with the allowed clock
     /// drift.
-    #[doc(hidden)]
     pub fn set_target_spacing(&mut self, seconds: u32) {
         let dev = Self::dev();
         let scale = |time: u32| time.max(seconds.saturating_mul(time / dev.target_spacing));
@@ -70,7 +68,6 @@ impl ChainSpec {
     }
 
     /// Mines the genesis block of a spec whose parameters are valid.
-    #[doc(hidden)]
     pub fn with_mined_genesis(mut self) -> Self {
         solve(&mut self);
         self

@@ -19,7 +19,6 @@
 
 mod block;
 mod coinbase;
-mod compat;
 mod error;
 mod genesis;
 mod header;
@@ -46,8 +45,6 @@ pub use block::{
     check_hashed_block_context_free, connect_block, height_push,
 };
 pub use coinbase::coinbase;
-#[allow(deprecated)]
-pub use compat::*;
 pub use error::{BlockValidationResult, RuleError};
 pub use header::{check_header_context_free, check_header_contextual};
 pub use header_chain::HeaderChain;

@@ -161,7 +161,6 @@ impl ChainSpec {
     }
 
     /// Warns of a half-life with which the mean interval can miss the target spacing by more than 1 %.
-    #[doc(hidden)]
     pub fn half_life_warning(&self) -> Option<String> {
         /// Each block truncates the target by 2^-16 on average at worst, and only slower blocks undo that.
         const MAX_SPACINGS: u32 = 500;
@@ -206,7 +205,6 @@ impl ChainSpec {
 
     /// The confirmations after which a wallet spends a coinbase output. This is not a consensus
     /// rule: as in Bitcoin Core, a wallet waits one block longer, unless the maturity is 1.
-    #[doc(hidden)]
     pub const fn wallet_maturity(&self) -> u32 {
         match self.coinbase_maturity {
             1 => 1,

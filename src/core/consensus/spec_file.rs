@@ -191,7 +191,6 @@ impl ChainSpec {
     }
 
     /// Validates everything but the proof of work of the genesis block.
-    #[doc(hidden)]
     pub fn check_parameters(&self) -> Result<(), SpecError> {
         check_name_in_spec(&self.name).map_err(SpecError::Name)?;
         if self.genesis.message.len() > MAX_MESSAGE_LEN {
@@ -309,7 +308,8 @@ mod tests {
 
     #[test]
     fn spec_round_trips_through_toml() {
-        let own = ChainSpec::new_network("mine", PubkeyHash::from_bytes([1; 20]), 1_800_000_000);
+        let own = ChainSpec::draft("mine", PubkeyHash::from_bytes([1; 20]), 1_800_000_000)
+            .with_mined_genesis();
         for spec in [ChainSpec::dev(), ChainSpec::regtest(), own] {
             assert_eq!(ChainSpec::from_toml(&spec.to_toml()).as_ref(), Ok(&spec));
         }

@@ -269,7 +269,6 @@ impl SharedScriptChecks {
     }
 
     /// Bytes hashed through the shared sighash cache.
-    #[doc(hidden)]
     pub fn hashed_bytes(&self) -> usize {
         self.digests.get().map_or(0, SighashCache::hashed_bytes)
     }

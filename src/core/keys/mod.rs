@@ -14,7 +14,6 @@ pub use secp::{KeyError, PublicKey, SecretKey, Signature, SignatureError, verify
 pub use sighash::{SIGHASH_ALL, SighashCache, signature_hash};
 pub use signing::{ScriptSigError, parse_script_sig, sign_input, signed_script};
 pub use signing::{sign_input_randomized, split_script_sig};
-#[doc(hidden)]
 pub use verify::fuzzing;
 pub use verify::{HINTED_BATCH, Hint, UNHINTED_BATCH, tweaked_key_hashes};
 pub(crate) use verify::{SignatureCheck, verify_groups};

@@ -117,8 +117,7 @@ impl fmt::Debug for SecretKey {
 }
 
 impl PublicKey {
-    #[doc(hidden)]
-    pub fn from_point(point: VerifyingKey) -> Self {
+    pub(super) fn from_point(point: VerifyingKey) -> Self {
         let mut bytes = [0; 33];
         bytes.copy_from_slice(point.to_sec1_point(true).as_bytes());
         Self { bytes, point }
@@ -143,7 +142,6 @@ impl PublicKey {
 
     /// Adds `tweak` times the generator, as BIP32 does. Returns `None` if the tweak is not a valid
     /// secret key, or if the sum is infinity.
-    #[doc(hidden)]
     pub fn add_tweak(&self, tweak: [u8; 32]) -> Option<Self> {
         let tweak = NonZeroScalar::from_repr(tweak.into()).into_option()?;
         let sum = ProjectivePoint::mul_by_generator(&tweak) + self.point.as_affine();

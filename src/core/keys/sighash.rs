@@ -81,7 +81,6 @@ impl SighashCache {
     }
 
     /// Returns the number of bytes hashed so far, including precomputation.
-    #[doc(hidden)]
     pub fn hashed_bytes(&self) -> usize {
         self.hashed.load(std::sync::atomic::Ordering::Relaxed)
     }

@@ -9,9 +9,6 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-#[allow(deprecated)]
-pub use super::compat::files::*;
-
 /// Suffix of temporary files. It is unusual on purpose, because a write deletes any existing file
 /// at its temporary path.
 const TEMP_SUFFIX: &str = ".unfinished";

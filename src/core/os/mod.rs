@@ -2,7 +2,6 @@
 //! pods, thread priorities, signals, processes, file locks, inherited descriptors and network
 //! interfaces. All code that differs between Linux and macOS is here.
 
-mod compat;
 pub mod descriptors;
 pub mod files;
 pub mod interfaces;

@@ -1,8 +1,5 @@
 //! Thread scheduling priority.
 
-#[allow(deprecated)]
-pub use super::compat::threads::*;
-
 /// Nice value of the threads that process blocks and verify signatures. Their work is long-running,
 /// so short interactive requests should be scheduled first.
 pub const BACKGROUND_NICENESS: u8 = 5;

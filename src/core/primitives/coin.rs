@@ -91,7 +91,6 @@ impl UtxoDiff {
     }
 
     /// Empties the diff, and keeps its memory.
-    #[doc(hidden)]
     pub fn clear(&mut self) {
         self.spent.clear();
         self.created.clear();

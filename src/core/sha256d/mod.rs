@@ -58,7 +58,6 @@ pub struct NonceRange {
 
 impl NonceRange {
     /// Returns how many nonces a scan of this range covered, given its result.
-    #[doc(hidden)]
     pub fn tried(&self, found: Option<&BlockHeader>) -> u32 {
         found.map_or(self.count, |header| header.nonce - self.first + 1)
     }
@@ -91,7 +90,6 @@ impl NonceScanner {
     }
 
     /// Like [`NonceScanner::new`], but does not roll the header's version.
-    #[doc(hidden)]
     pub fn with_fixed_version(header: &BlockHeader, target: &Target) -> Self {
         // The kernels that interleave versions lose most of their speed, so another may be faster.
         let kernel = Kernel::fastest_with(|kernel| Self::unsolvable(kernel).fix_version());
@@ -104,7 +102,6 @@ impl NonceScanner {
     }
 
     /// Creates a scanner with an unreachable target, for benchmarks.
-    #[doc(hidden)]
     pub fn unsolvable(kernel: Kernel) -> Self {
         let header = BlockHeader {
             version: 1,
@@ -132,7 +129,6 @@ impl NonceScanner {
 
     /// Returns the first solution in `range`, ordered by nonce and then by version, and the number
     /// of hashes up to and including it.
-    #[doc(hidden)]
     pub fn first(&self, range: NonceRange) -> Option<(u64, BlockHeader)> {
         let mut first: Option<(u64, BlockHeader)> = None;
         // Kernels report candidates in no particular order, so the scan never stops early.

@@ -2,7 +2,6 @@
 
 pub mod build;
 pub mod caches;
-mod compat;
 pub mod format;
 pub mod input;
 pub mod log;

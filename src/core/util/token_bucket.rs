@@ -55,7 +55,6 @@ impl TokenBucket {
     }
 
     /// Takes one token, and returns how long it takes to pay off the resulting debt.
-    #[doc(hidden)]
     pub fn reserve(&mut self, now: Duration) -> Duration {
         self.available(now);
         self.charge(1);

@@ -173,8 +173,8 @@ impl ChainHandle {
         self.request_blocking(|reply| Command::Block(Box::new(block), false, reply))
     }
 
-    /// Fsyncs all accepted blocks. Needed if a series of [`Self::submit_unsynced_block_blocking`]
-    /// calls does not end with a normal submission.
+    /// Fsyncs all accepted blocks. Needed if a series of blocks with
+    /// [`PreparedBlock::defer_sync`] does not end with a normal submission.
     ///
     /// # Errors
     /// A [`SubmitError`] on rejection, storage failure or shutdown.
@@ -185,7 +185,7 @@ impl ChainHandle {
         self.request_blocking(Command::Sync)
     }
 
-    /// Like [`Self::send_block`], for a prepared block.
+    /// Queues a block without waiting for its result. If `more` blocks follow, they may share a write.
     pub(crate) async fn send_prepared(
         &self,
         block: PreparedBlock,

@@ -28,7 +28,6 @@ mod archive;
 mod block_index;
 mod clock;
 mod coin_cache;
-mod compat;
 mod connect;
 mod engine;
 mod error;
@@ -55,8 +54,6 @@ mod tests;
 pub use block_index::BlockIndex;
 pub use block_index::{ChainTip, HeaderInfo, TipStatus};
 pub use clock::{Clock, SettableClock, system_clock};
-#[allow(deprecated)]
-pub use compat::*;
 pub use engine::{BlockAccepted, HeadersAccepted};
 pub use error::{ChainError, SubmitError};
 pub use handle::{ChainHandle, PendingBlockResult};

@@ -355,7 +355,6 @@ impl ChainReader {
     }
 
     /// Iterates over the serialized blocks of the active chain, from the genesis block.
-    #[doc(hidden)]
     pub fn each_raw_block(&self) -> impl Iterator<Item = Result<Vec<u8>, StorageError>> {
         self.chainstate()
             .active_blocks(0..u32::MAX)
@@ -467,7 +466,6 @@ impl ChainReader {
     }
 
     /// Like [`Self::address_coins`], in constant memory.
-    #[doc(hidden)]
     pub fn each_address_coin(
         &self,
         hash: &PubkeyHash,

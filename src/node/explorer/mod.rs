@@ -19,10 +19,8 @@
 //! | `metrics`, `counters` | `/metrics` and the event counters behind it |
 //! | `events` | `/events`, the node's event stream |
 //! | `format` | formatting of times, numbers, scripts and untrusted bytes |
-//! | `compat` | [`serve`] and its configuration |
 
 mod access;
-mod compat;
 mod counters;
 mod error;
 mod esplora;
@@ -43,7 +41,6 @@ mod spent;
 mod tests;
 
 pub(crate) use access::{BroadcastPolicy, CorsOrigin};
-pub use compat::{ExplorerConfig, serve};
 pub use events::{StreamEvent, StreamRecord};
 pub(crate) use server::{application, limits};
 pub(crate) use site::Config;

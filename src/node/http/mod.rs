@@ -10,7 +10,6 @@
 
 mod asset;
 mod client;
-mod compat;
 mod compress;
 mod host_policy;
 mod idle;
@@ -23,8 +22,6 @@ pub(crate) mod testing;
 
 pub use asset::asset;
 pub use client::get;
-#[allow(deprecated)]
-pub use compat::*;
 pub use host_policy::{HostPolicy, HostRejection};
 pub use locality::is_local;
 pub use permits::{Permit, PermitPool};

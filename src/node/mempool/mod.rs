@@ -27,7 +27,6 @@
 mod addresses;
 mod admission;
 mod block_assembly;
-mod compat;
 mod difference;
 mod entry;
 mod error;
@@ -66,13 +65,10 @@ pub use policy::Policy;
 pub use pool::{MempoolInfo, Pool};
 pub use priority::{Priority, TooManyPriorities};
 pub use rate::FeeRate;
-pub(crate) use service::handle::ImportOptions;
+pub use service::handle::ImportOptions;
 pub use service::handle::{Accepted, MempoolHandle, PackageResult, TxSource};
 pub(crate) use service::spawn_read_only;
 pub use service::{MempoolTask, corrupt_files, spawn, spawn_with_file};
 pub(crate) use short_ids::HashedTx;
 
 pub use crate::events::{MempoolEvent, RemovalReason};
-
-#[allow(deprecated)]
-pub use compat::*;

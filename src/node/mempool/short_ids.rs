@@ -70,12 +70,15 @@ mod tests {
             .rev()
             .map(|tx| key.short_id(&tx.txid()))
             .collect();
-        let found = model.pool.by_short_ids(&key, &ids);
-        let found: Vec<_> = found.iter().map(Option::as_deref).collect();
+        let found = lookup(model.pool.graph(), &key, &ids);
+        let found: Vec<_> = found
+            .iter()
+            .map(|it| it.as_ref().map(|(_, tx)| &**tx))
+            .collect();
         assert_eq!(found, [None, Some(&txs[1]), Some(&txs[0])]);
         let other_key = ShortIdKey::new(&model.spec.genesis_block().header, 6);
         assert_eq!(
-            model.pool.by_short_ids(&other_key, &ids),
+            lookup(model.pool.graph(), &other_key, &ids),
             [None, None, None]
         );
     }

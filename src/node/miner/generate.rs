@@ -33,6 +33,31 @@ pub struct GenerateOptions {
     pub more: u32,
     /// Maximum number of nonces to try for the whole batch (`maxtries`).
     pub tries: u64,
+    /// How the timestamps relate to the clock.
+    pub dating: Dating,
+}
+
+impl GenerateOptions {
+    /// One whole batch that ends at the current time, with no limit on the nonces.
+    pub const fn new(payout: PubkeyHash, count: u32) -> Self {
+        Self {
+            payout,
+            count,
+            more: 0,
+            tries: u64::MAX,
+            dating: Dating::EndNow,
+        }
+    }
+}
+
+/// How the timestamps of a batch of blocks relate to the clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Dating {
+    /// Backdate the batch, so that its last block has the current time.
+    EndNow,
+    /// Date no block before the current time, as Bitcoin Core does. Tests that set a mock time rely
+    /// on it to mature time locks.
+    StartNow,
 }
 
 /// A failure to generate any block.
@@ -60,8 +85,8 @@ pub enum GenerateError {
     Random(String),
 }
 
-/// Mines `count` consecutive blocks that pay `payout` and include mempool transactions. Returns
-/// their hashes.
+/// Mines consecutive blocks that include mempool transactions, and returns their hashes. If the nonce
+/// limit is reached, returns the blocks found so far.
 ///
 /// Setting `cancel` stops generation within a millisecond. If another block becomes the tip, mining
 /// continues on that block. All blocks are durable on return; only the last write is fsynced.
@@ -77,60 +102,13 @@ pub enum GenerateError {
 pub fn generate_blocking(
     chain: &ChainHandle,
     mempool: Option<&MempoolHandle>,
-    payout: PubkeyHash,
-    count: u32,
-    clock: &Clock,
-    cancel: &AtomicBool,
-) -> Result<Vec<BlockHash>, GenerateError> {
-    let options = GenerateOptions {
-        payout,
-        count,
-        more: 0,
-        tries: u64::MAX,
-    };
-    generate_with_options_blocking(chain, mempool, &options, clock, cancel)
-}
-
-/// Like [`generate_blocking`], with all of [`GenerateOptions`]. If the nonce limit is reached,
-/// returns the blocks found so far.
-///
-/// # Errors
-/// See [`GenerateError`].
-///
-/// # Panics
-/// Panics if called on an async executor thread.
-pub fn generate_with_options_blocking(
-    chain: &ChainHandle,
-    mempool: Option<&MempoolHandle>,
     options: &GenerateOptions,
-    clock: &Clock,
-    cancel: &AtomicBool,
-) -> Result<Vec<BlockHash>, GenerateError> {
-    generate_dated_blocking(chain, mempool, options, Dating::EndNow, clock, cancel)
-}
-
-/// How the timestamps of a batch of blocks relate to the clock.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Dating {
-    /// Backdate the batch, so that its last block has the current time.
-    EndNow,
-    /// Date no block before the current time, as Bitcoin Core does. Tests that set a mock time rely
-    /// on it to mature time locks.
-    StartNow,
-}
-
-/// Like [`generate_with_options_blocking`], with a choice of timestamps.
-pub(crate) fn generate_dated_blocking(
-    chain: &ChainHandle,
-    mempool: Option<&MempoolHandle>,
-    options: &GenerateOptions,
-    dating: Dating,
     clock: &Clock,
     cancel: &AtomicBool,
 ) -> Result<Vec<BlockHash>, GenerateError> {
     let mut found = Vec::new();
     let solver = Solver::new(clock, cancel)?;
-    let ended = add_blocks(chain, mempool, options, dating, solver, &mut found);
+    let ended = add_blocks(chain, mempool, options, solver, &mut found);
     if found.is_empty() {
         return ended.map(|()| found);
     }
@@ -148,7 +126,6 @@ fn add_blocks(
     chain: &ChainHandle,
     mempool: Option<&MempoolHandle>,
     options: &GenerateOptions,
-    dating: Dating,
     mut solver: Solver<'_>,
     found: &mut Vec<BlockHash>,
 ) -> Result<(), GenerateError> {
@@ -157,7 +134,7 @@ fn add_blocks(
     solver.tries = options.tries;
     while found.len() < count {
         let is_last = found.len() + 1 == count;
-        if dating == Dating::EndNow {
+        if options.dating == Dating::EndNow {
             solver.remaining_blocks = (count - found.len() - 1) as u64 + u64::from(options.more);
         }
         let now = solver.timestamp(reader);

@@ -14,7 +14,6 @@
 //! | `stratum` | the Stratum v1 server |
 
 mod coinbase;
-mod compat;
 mod cpu;
 mod generate;
 mod genesis;
@@ -27,18 +26,14 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
-#[allow(deprecated)]
-pub use compat::*;
 pub(crate) use cpu::HashRate;
 pub use cpu::{
     CpuShare, KernelSpeed, Latency, LatencyStats, MAX_THREADS, MinerConfig, MinerConfigError,
     MinerError, MinerHandle, MinerStatus, MinerTask, Niceness, ThreadCount, TimeBase,
     measure_kernels, measure_latency, spawn,
 };
-pub(crate) use generate::{Dating, generate_dated_blocking};
 pub use generate::{
-    GenerateError, GenerateOptions, generate_block_blocking, generate_blocking,
-    generate_with_options_blocking,
+    Dating, GenerateError, GenerateOptions, generate_block_blocking, generate_blocking,
 };
 pub use genesis::mine_genesis;
 pub use quarry_core::sha256d::{Kernel, KernelError, NonceRange, NonceScanner};

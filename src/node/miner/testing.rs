@@ -6,6 +6,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::GenerateOptions;
 use quarry_core::consensus::{ChainSpec, GenesisPayout};
 use quarry_core::primitives::{Block, COIN, CompactTarget, OutPoint, Transaction};
 
@@ -86,8 +87,7 @@ impl Node {
         let hashes = generate_blocking(
             self.chain.handle(),
             mempool,
-            key_hash(1),
-            count,
+            &GenerateOptions::new(key_hash(1), count),
             &self.clock,
             &cancel,
         )

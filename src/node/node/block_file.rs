@@ -115,7 +115,6 @@ impl<R: BufRead> BlockFileReader<R> {
     }
 
     /// Reads a file that is obfuscated with `key`, whose input is positioned at `offset`.
-    #[doc(hidden)]
     pub fn with_key(self, key: XorKey, offset: u64) -> Self {
         Self {
             offset,
@@ -125,7 +124,6 @@ impl<R: BufRead> BlockFileReader<R> {
     }
 
     /// Returns the key in use, which is dropped if the file starts with a plain record.
-    #[doc(hidden)]
     pub const fn key(&self) -> XorKey {
         self.key
     }

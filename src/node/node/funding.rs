@@ -11,7 +11,7 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Amount, Coin, PubkeyHash};
 
 use crate::chain::{ChainHandle, ChainReader, Clock};
-use crate::miner::{GenerateOptions, faucet_payout, generate_with_options_blocking};
+use crate::miner::{GenerateOptions, faucet_payout, generate_blocking};
 use crate::wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
 
 /// Returns all test accounts, in order. Only regtest has any.
@@ -57,13 +57,10 @@ pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result
     for (payout, count) in payouts {
         more -= count;
         let wanted = GenerateOptions {
-            payout,
-            count,
             more,
-            tries: u64::MAX,
+            ..GenerateOptions::new(payout, count)
         };
-        let mined =
-            generate_with_options_blocking(chain, None, &wanted, clock, &AtomicBool::new(false));
+        let mined = generate_blocking(chain, None, &wanted, clock, &AtomicBool::new(false));
         if mined.map_err(io::Error::other)?.len() < count as usize {
             return Err(io::Error::other(
                 "the chain's timestamps are too far ahead to mine more blocks",

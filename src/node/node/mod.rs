@@ -19,11 +19,9 @@
 //! | `memory_limit` | the warning of a low address space limit |
 //! | `database_error` | recognises database failures in an error chain |
 //! | `block_file` | Bitcoin Core's block file format |
-//! | `compat` | the released entry points and names, as adapters |
 
 mod activity;
 mod block_file;
-mod compat;
 mod config;
 mod database_error;
 mod datadir;
@@ -50,8 +48,6 @@ pub use crate::wallet_service::idempotency::check_payment_id;
 pub use activity::{Activity, ActivityWatch, Reorg};
 pub use block_file::{BlockFileError, BlockFileReader, write_record};
 pub use block_file::{XorKey, xor_key_beside};
-#[allow(deprecated)]
-pub use compat::*;
 pub use config::Config;
 pub use config::ports::{Bound, ListenAt, ListenAtError, PortError, Service};
 pub use config::settings::NodeSettings;

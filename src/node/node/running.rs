@@ -128,35 +128,32 @@ impl NodeView {
     }
 
     /// Returns the value of an address's confirmed and mature coins. Blocking.
-    #[doc(hidden)]
     pub fn spendable(&self, hash: &PubkeyHash) -> io::Result<Amount> {
         funding::spendable(self.chain.reader(), hash)
     }
 
-    #[doc(hidden)]
+    /// Returns how far the node is behind its peers.
     pub fn sync_progress(&self) -> SyncProgress {
         self.network.sync_progress(self.chain.reader())
     }
 
-    #[doc(hidden)]
+    /// Returns the conditions that hold now.
     pub fn conditions(&self) -> Vec<Condition> {
         self.network.conditions(self.chain.reader())
     }
 
     /// Returns the mock time, if one is set.
-    #[doc(hidden)]
     pub fn mock_time(&self) -> Option<u64> {
         Some(self.time.mock_time()).filter(|time| *time != 0)
     }
 
-    #[doc(hidden)]
+    /// Returns the handle of the P2P network.
     pub const fn network(&self) -> &NetworkHandle {
         &self.network
     }
 
     /// Starts to follow the node for the owner of its wallets and of `payout`. Unless it
     /// `is_polled`, the watch reports only reorgs.
-    #[doc(hidden)]
     pub fn watch_activity(&self, payout: Option<PubkeyHash>, is_polled: bool) -> ActivityWatch {
         ActivityWatch::new(
             self.chain.clone(),
@@ -223,7 +220,6 @@ impl RunningNode {
     /// than ten seconds.
     ///
     /// If the node stopped to restore a snapshot, returns the state with which to start it again.
-    #[doc(hidden)]
     pub async fn supervise(mut self) -> Result<Option<Handover>, Failure> {
         let cancel = self.cancel.clone();
         let (restart, servers) = (&self.parts.restart, &self.parts.servers);

@@ -18,7 +18,6 @@
 //! | `error` | error codes, and the mapping from other modules' errors |
 
 mod client;
-mod compat;
 mod context;
 mod error;
 mod in_process;
@@ -36,8 +35,6 @@ pub(crate) mod tests;
 pub use client::cli_params::{named_params, positional_params};
 pub use client::node_file::{NODE_FILE, NodeFile};
 pub use client::{Client, ClientError};
-#[allow(deprecated)]
-pub use compat::*;
 pub use context::{LongPolls, RpcContext, sync_wallets};
 pub use error::{RpcError, code};
 pub use schema::openrpc::openrpc;

@@ -31,7 +31,6 @@
 mod batch;
 mod checksum;
 mod codec;
-mod compat;
 mod derived;
 mod descriptors;
 mod error;
@@ -46,8 +45,6 @@ mod table;
 mod tests;
 
 pub use batch::Batch;
-#[allow(deprecated)]
-pub use compat::*;
 pub(crate) use derived::DerivedBatch;
 pub use descriptors::raise_fd_limit;
 pub use error::{StorageError, mentions_disk_failure};

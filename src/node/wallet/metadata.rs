@@ -60,12 +60,6 @@ impl Wallet {
         self.journal.sent().get(chain, txid)
     }
 
-    /// Returns the recorded outgoing transactions that spend an outpoint.
-    #[must_use]
-    pub fn outgoing_spenders(&self, chain: &ChainId, point: &OutPoint) -> &[Txid] {
-        self.journal.sent().spenders(chain, point)
-    }
-
     /// Records outgoing transactions in the journal, either before broadcast or after they were
     /// sent by other means. When the journal is compacted, `is_settled` is called on each recorded
     /// transaction, newest first, and those for which it returns `true` are dropped.

@@ -1,7 +1,7 @@
 //! The wallet: HD keys, transaction tracking and spending.
 //!
 //! A [`Wallet`] is an open wallet file, and its methods block on disk I/O. One wallet serves every
-//! network of a data directory, with a BIP44 account per coin type. The other public types do no I/O. This
+//! network of a data directory, with a BIP44 account per coin type. The other types do no I/O. This
 //! module uses neither the chain database nor the network: callers supply blocks and UTXOs, and
 //! broadcast the transactions.
 //!
@@ -19,7 +19,6 @@
 //! | `paths` | wallet names and paths in the data directory |
 
 mod balance;
-mod compat;
 pub(crate) mod descriptor;
 mod error;
 mod keychain;
@@ -46,8 +45,6 @@ pub(crate) use balance::AddressCoins;
 pub use balance::{
     BalanceContext, BalanceOverflowError, BalanceSnapshot, Balances, coinbase_confirmations,
 };
-#[allow(deprecated)]
-pub use compat::*;
 pub use descriptor::{DerivedKey, Descriptor, DescriptorError, KeyOrigin, with_checksum};
 pub use error::{PaymentError, PhraseError, WalletError};
 pub use keychain::addresses::{AddressRanges, OwnedAddress, Source};
@@ -63,13 +60,10 @@ pub(crate) use paths::{WalletStamp, files_of_wallet, stamp_of, wallet_name};
 pub use persist::outgoing::Outgoing;
 pub(crate) use persist::payment_ids::PaymentId;
 pub use psbt::{InputState, Psbt, PsbtError, PsbtInput, PsbtKey};
-pub use spend::coin_selection::{
-    DUST_LIMIT, FeeRate, MAX_TX_BYTES, Selection, Target, WalletCoin, select_coins, select_with,
-};
-#[allow(deprecated)]
+pub use spend::coin_selection::{FeeRate, MAX_TX_BYTES, WalletCoin};
 pub use spend::tx_builder::{
-    ABSURD_FEE, ABSURD_FEE_SHARE, Payment, PreparedTransaction, SignedTransaction, prepare,
-    sign_prepared, worth_spending,
+    ABSURD_FEE, Payment, PreparedTransaction, SignedTransaction, prepare, sign_prepared,
+    worth_spending,
 };
 pub(crate) use tx_store::{BlockConflict, Detail, MissingAncestor, Received, Total, TxRecord};
 pub use tx_store::{ListedCoin, Payee, TxStatus, TxStore, WalletBalances, WalletTx};

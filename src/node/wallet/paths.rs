@@ -105,7 +105,6 @@ pub(crate) fn files_of_wallet(path: &Path) -> Vec<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wallet::name_of_file;
 
     #[test]
     fn blanks_do_not_name_the_default_wallet() {
@@ -118,7 +117,7 @@ mod tests {
         let data = Path::new("/data");
         let path = wallet_file(data, "my wallet-2.x").expect("a name");
         assert_eq!(path, Path::new("/data/wallets/my wallet-2.x.json"));
-        assert_eq!(name_of_file(&path), Some("my wallet-2.x"));
+        assert_eq!(wallet_name(&path).as_deref(), Some("my wallet-2.x"));
         assert_eq!(wallet_file(data, ""), Ok(data.join("wallet.json")));
         let paths = [
             "..",
@@ -150,6 +149,5 @@ mod tests {
         let path = wallet_file(Path::new("/data"), "specter/_a/b.c").expect("a name");
         assert_eq!(path, Path::new("/data/wallets/specter%2F_a%2Fb.c.json"));
         assert_eq!(wallet_name(&path).as_deref(), Some("specter/_a/b.c"));
-        assert_eq!(name_of_file(&path), None);
     }
 }

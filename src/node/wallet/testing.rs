@@ -26,3 +26,6 @@ pub(super) fn transaction(
         lock_time,
     }
 }
+
+/// Bitcoin Core's P2PKH dust limit in satoshis, which leaves room for a remainder below it.
+pub(crate) const DUST_LIMIT: u64 = 546;

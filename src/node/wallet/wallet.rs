@@ -156,8 +156,8 @@ impl Wallet {
         Self::of_file(path, file, hash, Some(unlocked))
     }
 
-    /// Like [`create_watch_only`](Self::create_watch_only), with `now` as the creation time.
-    pub(crate) fn create_watch_only_at(path: &Path, now: u64) -> Result<Self, WalletError> {
+    /// Creates a wallet without private keys, with `now` as its creation time.
+    pub(crate) fn create_watch_only(path: &Path, now: u64) -> Result<Self, WalletError> {
         io::create_parent_dir(path)?;
         let lock = WriteLock::acquire(path)?;
         lock.check_vacant()?;

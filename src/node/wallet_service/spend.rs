@@ -22,7 +22,7 @@ use super::relatives::{ancestor_fee, conflicts};
 pub(crate) use super::spend_request::SpendRequest;
 use crate::mempool::{Policy, RejectError, TxSource};
 use crate::wallet::spend::coin_selection::{INPUT_BYTES, tx_bytes};
-use crate::wallet::spend::tx_builder::{self, FeeTerms};
+use crate::wallet::spend::tx_builder;
 use crate::wallet::{
     self, FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError,
     PreparedTransaction, SignedTransaction, TxStatus, WalletCoin, WalletError,
@@ -185,6 +185,8 @@ pub(crate) fn prepare(
         least_fee: request.least_fee,
         replaceable: request.replaceable,
         max_bytes: request.max_bytes.min(block_space),
+        max_fee: request.max_fee,
+        dust_limit: Policy::default().dust_limit.units(),
         ..Payment::new(
             request.recipients,
             request.fee_rate,
@@ -197,7 +199,7 @@ pub(crate) fn prepare(
             from: from.to_vec(),
             ..payment.clone()
         };
-        prepare_within_limits(context, payment, request.max_fee)
+        prepare_within_limits(context, payment)
     };
     let with_other_coins = |error| match (error, &candidates) {
         (Error::Payment(PaymentError::NotEnoughFunds { available, needed }), Some(all)) => {
@@ -264,25 +266,20 @@ fn automatic_lock_time(context: &WalletContext) -> u32 {
 fn prepare_package(
     context: &WalletContext,
     payment: &Payment,
-    max_fee: Amount,
 ) -> Result<PreparedTransaction, PaymentError> {
     let mut payment = Cow::Borrowed(payment);
-    let mut terms = FeeTerms {
-        ancestor_fee: Amount::ZERO,
-        max_fee,
-        dust_limit: Policy::default().dust_limit.units(),
-    };
     // Each round keeps the previous round's inputs, so it is the last one unless it adds an input.
     loop {
-        let prepared = tx_builder::prepare_with(&payment, terms)?;
-        if terms.ancestor_fee > Amount::ZERO && prepared.coins.len() == payment.fixed.len() {
+        let prepared = tx_builder::prepare(&payment)?;
+        if payment.ancestor_fee > Amount::ZERO && prepared.coins.len() == payment.fixed.len() {
             return Ok(prepared);
         }
-        terms.ancestor_fee = ancestor_fee(context, &prepared.coins, payment.fee_rate)?;
-        if terms.ancestor_fee == Amount::ZERO {
+        let owed = ancestor_fee(context, &prepared.coins, payment.fee_rate)?;
+        if owed == Amount::ZERO {
             return Ok(prepared);
         }
         let payment = payment.to_mut();
+        payment.ancestor_fee = owed;
         payment.from.retain(|coin| !prepared.coins.contains(coin));
         payment.fixed = prepared.coins;
     }
@@ -323,7 +320,6 @@ pub(crate) fn change_address(
 fn prepare_within_limits(
     context: &WalletContext,
     mut payment: Payment,
-    max_fee: Amount,
 ) -> Result<PreparedTransaction, Error> {
     let (mempool, rate) = (&context.mempool, payment.fee_rate);
     let is_uneconomical = |coin: &WalletCoin| {
@@ -344,7 +340,7 @@ fn prepare_within_limits(
         if excluded == MAX_EXCLUDED_PARENTS {
             payment.from.retain(|coin| coin.confirmations > 0);
         }
-        let prepared = match prepare_package(context, &payment, max_fee) {
+        let prepared = match prepare_package(context, &payment) {
             Err(PaymentError::NotEnoughFunds { .. }) if excluded > 0 => {
                 return Err(Error::MempoolChainLimit);
             }

@@ -7,7 +7,7 @@ use quarry_core::primitives::{Amount, PubkeyHash};
 use super::context::WalletContext;
 use super::relatives::ancestor_fee;
 use crate::wallet::spend::coin_selection::tx_bytes;
-use crate::wallet::spend::tx_builder::{self, FeeTerms};
+use crate::wallet::spend::tx_builder;
 use crate::wallet::{FeeRate, MAX_TX_BYTES, PaymentError, WalletCoin};
 
 /// The recipients and options of a transaction to build.
@@ -58,7 +58,7 @@ impl SpendRequest {
             include_unsafe: false,
             lock_time: None,
             least_fee: Amount::ZERO,
-            max_fee: FeeTerms::default().max_fee,
+            max_fee: tx_builder::default_max_fee(),
             replaceable: true,
             max_bytes: MAX_TX_BYTES,
         }

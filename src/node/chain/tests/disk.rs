@@ -179,7 +179,9 @@ fn reorgs_and_manual_changes_are_fsynced_during_ibd() {
 fn block_with_deferred_sync_is_accepted_and_persisted() {
     let mut chain = TestChain::new();
     let first = chain.block_on(tip(&chain), Vec::new(), 0);
-    let accepted = chain.handle().submit_unsynced_block_blocking(first.clone());
+    let accepted = chain
+        .handle()
+        .submit_prepared_blocking(PreparedBlock::received(first.clone().into()).defer_sync());
     assert_eq!(accepted, Ok(BlockAccepted::NewTip { height: 1 }));
     chain.extend(1);
     chain.restart();

@@ -91,7 +91,7 @@ fn only_the_first_plausible_child_of_the_tip_is_offered_for_announcement() {
     let of_series = chain.block_on(second, Vec::new(), 0);
     chain
         .handle()
-        .submit_unsynced_block_blocking(of_series)
+        .submit_prepared_blocking(PreparedBlock::received(of_series.into()).defer_sync())
         .unwrap();
     assert_eq!(offered(), Some(invalid.hash()));
 }

@@ -78,13 +78,13 @@ impl PackageResult {
 
 /// What to use from an imported mempool file, besides its transactions.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ImportOptions {
+pub struct ImportOptions {
     /// Replace the stored arrival times with the current time.
-    pub(crate) use_current_time: bool,
+    pub use_current_time: bool,
     /// Add the stored fee deltas to the current ones.
-    pub(crate) apply_fee_deltas: bool,
+    pub apply_fee_deltas: bool,
     /// Treat the file's local transactions as local ones, which this node broadcasts.
-    pub(crate) keep_local: bool,
+    pub keep_local: bool,
 }
 
 /// The path of the saved mempool file and a warning if `fees.dat` was not saved, or an error
@@ -252,14 +252,8 @@ impl MempoolHandle {
         address_transactions, address_transactions_blocking, (key: PubkeyHash) -> Vec<(Txid, Arc<Transaction>)>,
         |pool| pool.address_transactions(&key)
     }
-    query! {
-        /// Looks up transactions by BIP152 short ID; see [`Pool::by_short_ids`]. Returns an empty
-        /// list once the mempool has stopped.
-        by_short_ids, by_short_ids_blocking, (key: ShortIdKey, ids: Vec<ShortId>) -> Vec<Option<Arc<Transaction>>>,
-        |pool| pool.by_short_ids(&key, &ids)
-    }
 
-    /// Like [`Self::by_short_ids`], with the txids.
+    /// Looks up transactions by BIP152 short ID. Returns an empty list once the mempool has stopped.
     pub(crate) async fn match_short_ids(
         &self,
         key: ShortIdKey,
@@ -631,8 +625,8 @@ impl MempoolHandle {
         *fixed.unwrap_or_else(PoisonError::into_inner) = rate;
     }
 
-    /// Like [`Self::save_blocking`], but also reports a failure to save the fee estimates.
-    pub(crate) fn save_with_warning_blocking(&self) -> SaveResult {
+    /// Saves the mempool and the fee estimates. A failure to save only the estimates is a warning.
+    pub(crate) fn save_blocking(&self) -> SaveResult {
         let (reply, response) = oneshot::channel();
         let stopped = || RejectError::Stopped.to_string();
         self.commands
@@ -641,13 +635,9 @@ impl MempoolHandle {
         response.blocking_recv().unwrap_or_else(|_| Err(stopped()))
     }
 
-    /// Like [`Self::import_blocking`], with all options. Returns the number of the file's
+    /// Submits the transactions of a saved mempool. Returns the number of the file's
     /// transactions that are not in the mempool afterwards.
-    pub(crate) fn import_with_blocking(
-        &self,
-        path: &Path,
-        options: ImportOptions,
-    ) -> Result<usize, String> {
+    pub fn import_blocking(&self, path: &Path, options: ImportOptions) -> Result<usize, String> {
         if !path.is_file() {
             return Err(format!("file not found: {}", path.display()));
         }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use quarry_core::consensus::CheckedBlock;
 use quarry_core::consensus::{ChainSpec, RuleError, SpendContext, check_transaction_inputs};
 use quarry_core::primitives::{
     Amount, Block, BlockHash, Coin, Encode, MerkleRoot, OutPoint, PubkeyHash, SEQUENCE_FINAL,
@@ -158,7 +159,8 @@ impl Model {
             header,
             transactions: std::iter::once(coinbase).chain(transactions).collect(),
         });
-        self.pool.block_connected(block.hash(), self.height, &block);
+        let checked = CheckedBlock::trusted(Arc::clone(&block), block.hash());
+        self.pool.remove_for_block(self.height, &checked);
         self.blocks.push(Connected { block, spent });
     }
 

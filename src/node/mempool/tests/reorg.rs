@@ -116,7 +116,7 @@ fn mempool_survives_a_restart() {
     node.block(&blocks[3], &[&parent], 7);
     node.restart(&file);
     node.assert_mempool(&[&child, &other]);
-    assert!(node.mempool().save_blocking().unwrap() == file);
+    assert!(node.mempool().save_blocking().unwrap().0 == file);
 
     // A reorg re-adds the parent just before shutdown.
     let held = node.mempool().hold_blocking();
@@ -246,13 +246,10 @@ fn failure_to_save_the_fee_estimates_is_reported_to_the_caller() {
     let mut node = Node::new();
     node.restart(&file);
     std::fs::create_dir(&fees).unwrap();
-    let (_, warning) = node.mempool().save_with_warning_blocking().unwrap();
+    let (_, warning) = node.mempool().save_blocking().unwrap();
     assert!(warning.unwrap().contains(&fees.display().to_string()));
     std::fs::remove_dir(&fees).unwrap();
-    assert_eq!(
-        node.mempool().save_with_warning_blocking(),
-        Ok((file, None))
-    );
+    assert_eq!(node.mempool().save_blocking(), Ok((file, None)));
 }
 
 #[test]

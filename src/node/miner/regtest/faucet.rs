@@ -13,7 +13,7 @@ use quarry_core::primitives::{Amount, OutPoint, PubkeyHash, Txid, sha256d};
 
 use super::{BlockId, MAX_RACES, Regtest, RegtestError, database, output, signed};
 use crate::chain::Clock;
-use crate::miner::generate::{Dating, GenerateOptions, generate_dated_blocking, zero_fee_entry};
+use crate::miner::generate::{Dating, GenerateOptions, generate_blocking, zero_fee_entry};
 
 /// The faucet's key and its hash. The key is public knowledge, which is harmless on regtest.
 pub(super) static FAUCET: LazyLock<(SecretKey, PubkeyHash)> = LazyLock::new(|| {
@@ -134,21 +134,13 @@ impl Regtest {
 
     fn refill(&self, count: u32, dating: Dating) -> Result<(), RegtestError> {
         let options = GenerateOptions {
-            payout: faucet_payout(),
-            count,
             more: 1,
-            tries: u64::MAX,
+            dating,
+            ..GenerateOptions::new(faucet_payout(), count)
         };
         let chain = self.chain.clone();
         let clock: Clock = Arc::new(move || chain.now());
-        generate_dated_blocking(
-            &self.chain,
-            None,
-            &options,
-            dating,
-            &clock,
-            &AtomicBool::new(false),
-        )?;
+        generate_blocking(&self.chain, None, &options, &clock, &AtomicBool::new(false))?;
         Ok(())
     }
 }

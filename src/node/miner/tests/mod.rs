@@ -165,13 +165,11 @@ fn short_drift_node() -> Node {
 /// Generates up to `count` blocks, announcing that `more` will follow.
 fn generate_batch(node: &Node, count: u32, more: u32) -> Result<Vec<BlockHash>, GenerateError> {
     let options = GenerateOptions {
-        payout: key_hash(1),
-        count,
         more,
-        tries: u64::MAX,
+        ..GenerateOptions::new(key_hash(1), count)
     };
     let never = AtomicBool::new(false);
-    generate_with_options_blocking(node.chain.handle(), None, &options, &node.clock, &never)
+    generate_blocking(node.chain.handle(), None, &options, &node.clock, &never)
 }
 
 // Every six blocks advance the median time past by one second. Without backdating, `quarry mine
@@ -209,14 +207,12 @@ fn large_batch_is_backdated_to_end_at_current_time() {
 fn blocks_are_synced_when_nonce_limit_ends_batch() {
     let chain = TestChain::new().syncing();
     let options = GenerateOptions {
-        payout: key_hash(1),
-        count: 1000,
-        more: 0,
         tries: 50,
+        ..GenerateOptions::new(key_hash(1), 1000)
     };
     let never = AtomicBool::new(false);
     let clock = chain.as_clock();
-    let found = generate_with_options_blocking(chain.handle(), None, &options, &clock, &never);
+    let found = generate_blocking(chain.handle(), None, &options, &clock, &never);
     assert!((1..=50).contains(&found.unwrap().len()));
     assert!(!chain.handle().has_unsynced_blocking());
 }
@@ -228,8 +224,7 @@ fn generating_can_be_cancelled() {
     let result = generate_blocking(
         node.chain.handle(),
         None,
-        key_hash(1),
-        5,
+        &GenerateOptions::new(key_hash(1), 5),
         &node.clock,
         &cancel,
     );

@@ -1,6 +1,5 @@
 //! Node configuration: the resolved [`Config`], the settings it is built from, and port selection.
 
-pub(super) mod compat;
 pub(super) mod ports;
 pub(super) mod settings;
 pub(super) mod small_file;

@@ -28,14 +28,12 @@ const LOCK_PAUSE: Duration = Duration::from_millis(10);
 
 impl DataDir {
     /// Returns the data directory that an ephemeral node of network `spec` uses.
-    #[doc(hidden)]
     pub fn ephemeral(&self, spec: &ChainSpec) -> Self {
         Self(self.0.join(&spec.name).with_extension(EXTENSION))
     }
 
     /// Returns the data directory that commands for network `spec` use now: that of its ephemeral
     /// node if there is one, running or dead, and otherwise this one.
-    #[doc(hidden)]
     pub fn in_use_for(&self, spec: &ChainSpec) -> Self {
         let ephemeral = self.ephemeral(spec);
         if is_directory(ephemeral.path()) {
@@ -46,13 +44,11 @@ impl DataDir {
     }
 
     /// Returns true if an ephemeral node of network `spec` is running.
-    #[doc(hidden)]
     pub fn runs_ephemeral(&self, spec: &ChainSpec) -> bool {
         is_locked(self.ephemeral(spec).path())
     }
 
     /// If the ephemeral node of network `spec` has died, says so, with the reason and the log.
-    #[doc(hidden)]
     pub fn ephemeral_death(&self, spec: &ChainSpec) -> Option<String> {
         let dir = self.ephemeral(spec);
         // In this order, because a node that stops deletes the directory before it unlocks it.
@@ -74,7 +70,6 @@ impl DataDir {
     }
 
     /// Lists the entries that may be network directories, including those of ephemeral nodes.
-    #[doc(hidden)]
     pub fn networks(&self) -> impl Iterator<Item = NetworkDir> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
         entries

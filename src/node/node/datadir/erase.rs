@@ -32,7 +32,6 @@ const NETWORK_ENTRIES: [&str; 14] = [
 
 impl DataDir {
     /// Returns true if the directory has a valid chain spec, which only Quarry writes.
-    #[doc(hidden)]
     pub fn has_own_spec(&self) -> bool {
         let spec = self.spec_file().symlink_metadata();
         spec.is_ok_and(|spec| spec.is_file()) && self.chain(None).is_ok()
@@ -40,7 +39,6 @@ impl DataDir {
 
     /// Deletes the chains that `is_selected` accepts, and returns true if no chain remains. `extra`
     /// names the caller's own files beside each database. No node may be running here.
-    #[doc(hidden)]
     pub fn erase_chains(
         &self,
         extra: &[&str],
@@ -62,7 +60,6 @@ impl DataDir {
     }
 
     /// Deletes the wallets, which all chains of the directory share.
-    #[doc(hidden)]
     pub fn erase_wallets(&self) -> io::Result<()> {
         let named = wallets_dir(self.path());
         let mut wallets = files_of_wallet(&self.wallet_file());

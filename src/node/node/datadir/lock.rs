@@ -46,7 +46,6 @@ pub enum Occupant {
 
 impl NetworkDir {
     /// Returns what holds the database's lock. `node.json` alone may be left from a killed node.
-    #[doc(hidden)]
     pub fn occupant(&self) -> Option<Occupant> {
         let holder = self.lock_holder_pid();
         let is_locked = locks::is_held(&self.database().join("LOCK"));

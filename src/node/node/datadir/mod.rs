@@ -108,7 +108,6 @@ impl DataDir {
     }
 
     /// Returns the path of the log of a node that a lab runs in this directory.
-    #[doc(hidden)]
     pub fn lab_log_file(&self) -> PathBuf {
         self.0.join("node.log")
     }
@@ -131,7 +130,6 @@ impl DataDir {
     }
 
     /// Returns a subdirectory for `spec` alone, which [`Self::network`] prefers once it exists.
-    #[doc(hidden)]
     pub fn network_by_id(&self, spec: &ChainSpec) -> NetworkDir {
         NetworkDir(path_by_id(&self.0, spec))
     }
@@ -227,7 +225,6 @@ impl NetworkDir {
     }
 
     /// Returns the network's snapshots.
-    #[doc(hidden)]
     pub fn snapshots(&self) -> Snapshots {
         Snapshots::of(&self.0)
     }
@@ -239,7 +236,6 @@ impl NetworkDir {
     }
 
     /// Returns the directories that a link or a mount may put on different disks.
-    #[doc(hidden)]
     pub fn storage_dirs(&self) -> Vec<PathBuf> {
         self.database()
             .ancestors()
@@ -249,7 +245,6 @@ impl NetworkDir {
     }
 
     /// Fails if the database is behind a broken link, which would pass for a missing chain.
-    #[doc(hidden)]
     pub fn check_links(&self) -> io::Result<()> {
         check_links(&self.database())
     }
@@ -260,7 +255,6 @@ impl NetworkDir {
     }
 
     /// Returns the path of a detached node's log.
-    #[doc(hidden)]
     pub fn log_file(&self) -> PathBuf {
         self.0.join("node.log")
     }
@@ -299,7 +293,8 @@ mod tests {
         let tmp = tempfile::tempdir().expect("create a directory");
         let dir = DataDir::new(tmp.path());
         assert_eq!(dir.chain(None).unwrap().name, "dev");
-        let own = ChainSpec::new_network("own", PubkeyHash::from_bytes([3; 20]), 1_800_000_000);
+        let own = ChainSpec::draft("own", PubkeyHash::from_bytes([3; 20]), 1_800_000_000)
+            .with_mined_genesis();
         dir.write_spec(&own).unwrap();
         assert_eq!(dir.chain(None).unwrap(), own);
         assert_eq!(dir.chain(Some("regtest")).unwrap().name, "regtest");

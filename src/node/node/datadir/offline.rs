@@ -107,7 +107,6 @@ impl OfflineChain {
     }
 
     /// Returns the mock time that a chain from the future needs, or 0 for the system clock.
-    #[doc(hidden)]
     pub fn mock_time(&self) -> u64 {
         self.time.mock_time()
     }
@@ -121,7 +120,6 @@ impl OfflineChain {
     }
 
     /// Read access to the chain.
-    #[doc(hidden)]
     pub fn reader(&self) -> &ChainReader {
         self.chain().reader()
     }
@@ -238,12 +236,10 @@ impl OfflineChain {
         let never = AtomicBool::new(false);
         let clock = self.time.clock();
         let wanted = GenerateOptions {
-            payout,
-            count,
             more,
-            tries: u64::MAX,
+            ..GenerateOptions::new(payout, count)
         };
-        miner::generate_with_options_blocking(self.chain(), mempool, &wanted, &clock, &never)
+        miner::generate_blocking(self.chain(), mempool, &wanted, &clock, &never)
     }
 
     /// Flushes and closes the database.

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::DataDir;
 use super::offline::OfflineChain;
 use crate::mempool::{self, MempoolHandle, MempoolTask};
+use crate::miner::GenerateOptions;
 use crate::miner::{self, GenerateError};
 use crate::rpc::{ActiveCalls, InProcess, LongPolls, RpcContext, RpcError};
 use crate::wallet_service::WalletService;
@@ -133,7 +134,14 @@ impl OfflineWallets {
             if txids.iter().all(|it| mempool.get_blocking(*it).is_none()) {
                 break;
             }
-            last = miner::generate_blocking(chain, Some(mempool), payout, 1, clock, cancel)?.pop();
+            last = miner::generate_blocking(
+                chain,
+                Some(mempool),
+                &GenerateOptions::new(payout, 1),
+                clock,
+                cancel,
+            )?
+            .pop();
         }
         Ok(last)
     }

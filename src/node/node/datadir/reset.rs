@@ -20,7 +20,6 @@ use crate::wallet_service::{INDEX_DIRECTORY, WalletService};
 impl DataDir {
     /// Whether another node may bring the wallets' payments back after a reset. Otherwise the wallets
     /// forget them, and free their IDs.
-    #[doc(hidden)]
     pub fn reset_keeps_ids(&self, spec: &ChainSpec) -> io::Result<bool> {
         let (chain, mut wallets) = (spec.chain_id(), self.wallets()?.flatten());
         Ok(may_have_had_peers(self.network(spec).path())
@@ -36,7 +35,6 @@ impl DataDir {
 
     /// Deletes the blocks and the mempool of a network, even if its database is corrupt. The indexes of
     /// the explorer and the wallets are rebuilt at their next use.
-    #[doc(hidden)]
     pub fn reset_chain(&self, spec: &ChainSpec) -> Result<(), Box<dyn Error>> {
         let network = self.network(spec);
         let database = network.database();

@@ -14,7 +14,6 @@ use crate::storage::StorageError;
 
 impl NetworkDir {
     /// Restores a snapshot without opening the current database, which may be corrupt.
-    #[doc(hidden)]
     pub fn restore_snapshot(
         &self,
         name: &str,

@@ -91,7 +91,7 @@ fn leftover_databases(found: &mut DoctorReport, dir: &NetworkDir) {
 
 #[cfg(test)]
 mod tests {
-    use quarry_core::os::files::unfinished;
+    use quarry_core::os::files::temp_path;
 
     use super::super::examine;
     use super::*;
@@ -104,10 +104,10 @@ mod tests {
         network.create().expect("the directory is writable");
         fs::create_dir(wallets_dir(tmp.path())).expect("the directory is writable");
         let files = [
-            unfinished(&dir.spec_file()),
-            unfinished(&tmp.path().join("wallets/shop.json")),
-            unfinished(&network.node_file()),
-            unfinished(&network.mempool_file()),
+            temp_path(&dir.spec_file()),
+            temp_path(&tmp.path().join("wallets/shop.json")),
+            temp_path(&network.node_file()),
+            temp_path(&network.mempool_file()),
             // The temporary name that earlier versions used.
             tmp.path().join("wallet.json.tmp"),
         ];

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::chain::PreparedBlock;
 use crate::miner::{
-    Dating, GenerateError, GenerateOptions, generate_block_blocking, generate_dated_blocking,
+    Dating, GenerateError, GenerateOptions, generate_block_blocking, generate_blocking,
 };
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code};
@@ -125,21 +125,14 @@ fn payout_of(descriptor: &Descriptor) -> Result<PubkeyHash, RpcError> {
 fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
     let context = call.context;
     let wanted = GenerateOptions {
-        payout,
-        count,
         more: call.args.integer("more")?.unwrap_or(0),
         tries: call.args.integer("maxtries")?.unwrap_or(u64::MAX),
+        dating: dating(context),
+        ..GenerateOptions::new(payout, count)
     };
     let found = until_cancelled(call, |cancel| {
         let mempool = Some(&context.mempool);
-        generate_dated_blocking(
-            &context.chain,
-            mempool,
-            &wanted,
-            dating(context),
-            &context.clock,
-            cancel,
-        )
+        generate_blocking(&context.chain, mempool, &wanted, &context.clock, cancel)
     })?;
     Ok(json!(found))
 }

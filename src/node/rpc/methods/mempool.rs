@@ -405,7 +405,7 @@ fn getprioritisedtransactions(call: &Call<'_>) -> RpcResult {
 }
 
 fn savemempool(call: &Call<'_>) -> RpcResult {
-    match call.context.mempool.save_with_warning_blocking() {
+    match call.context.mempool.save_blocking() {
         Ok((path, warning)) => {
             let mut result = json!({ "filename": path.display().to_string() });
             if let Some(warning) = warning {
@@ -430,7 +430,7 @@ fn importmempool(call: &Call<'_>) -> RpcResult {
         apply_fee_deltas: options.boolean("apply_fee_delta_priority").unwrap_or(false),
         keep_local: options.boolean("apply_unbroadcast_set").unwrap_or(true),
     };
-    match call.context.mempool.import_with_blocking(&path, options) {
+    match call.context.mempool.import_blocking(&path, options) {
         Ok(0) => Ok(json!({})),
         Ok(skipped) => Ok(json!({ "warnings": [format!(
             "{skipped} of the file's transactions did not enter the mempool, because they are \

@@ -119,7 +119,7 @@ fn mock_time(call: &Call<'_>) -> u64 {
 
 fn savesnapshot(call: &Call<'_>) -> RpcResult {
     let name = trim(call.args.required_text("name")?);
-    let saved = call.context.mempool.save_with_warning_blocking();
+    let saved = call.context.mempool.save_blocking();
     let (_, warning) = saved.map_err(|reason| {
         RpcError::new(
             code::MISC_ERROR,

@@ -233,7 +233,7 @@ fn mempool_file(node: &Node, present: &Transaction, absent: &Transaction) -> Pat
         let added = mempool.prioritise_blocking(tx.txid(), delta);
         added.expect("below the limit");
     }
-    mempool.save_blocking().expect("writable directory")
+    mempool.save_blocking().expect("writable directory").0
 }
 
 #[test]

@@ -342,7 +342,6 @@ impl Store {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    #[doc(hidden)]
     pub fn rewrite_hints(
         &self,
         change: impl Fn(Vec<u8>) -> Vec<u8>,

@@ -90,7 +90,6 @@ impl Wallet {
     }
 
     /// Fails if the wallet is watch-only.
-    #[doc(hidden)]
     pub const fn check_private_keys(&self) -> Result<(), WalletError> {
         if self.file.watch_only {
             Err(WalletError::WatchOnly)

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use quarry_core::primitives::{ChainId, OutPoint, Transaction, Txid};
+use quarry_core::primitives::{ChainId, Transaction, Txid};
 
 /// A transaction that the wallet sent, with its metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,13 +46,12 @@ impl Outgoing {
     }
 }
 
-/// Outgoing transactions of all chains, indexed by txid and by spent outpoint.
+/// Outgoing transactions of all chains, indexed by txid.
 #[derive(Debug, Default)]
 pub(crate) struct OutgoingSet {
     /// Keyed by sequence number, so in the order sent.
     transactions: BTreeMap<u64, (ChainId, Outgoing)>,
     sequences: HashMap<(ChainId, Txid), u64>,
-    by_input: HashMap<(ChainId, OutPoint), Vec<Txid>>,
     next: u64,
 }
 
@@ -72,12 +71,6 @@ impl OutgoingSet {
         self.transactions.get_mut(sequence).map(|(_, sent)| sent)
     }
 
-    /// Returns the transactions that spend an outpoint, oldest first.
-    pub(crate) fn spenders(&self, chain: &ChainId, point: &OutPoint) -> &[Txid] {
-        let found = self.by_input.get(&(*chain, *point));
-        found.map_or(&[], Vec::as_slice)
-    }
-
     /// Adds a transaction, or updates an existing one without changing the order.
     pub(crate) fn insert(&mut self, chain: ChainId, sent: Outgoing) {
         let txid = sent.txid;
@@ -88,10 +81,6 @@ impl OutgoingSet {
         if let Some(known) = self.get_mut(&chain, &txid) {
             *known = sent;
             return;
-        }
-        for input in &sent.tx.inputs {
-            let spenders = self.by_input.entry((chain, input.previous_output));
-            spenders.or_default().push(txid);
         }
         self.sequences.insert((chain, txid), self.next);
         self.transactions.insert(self.next, (chain, sent));
@@ -110,15 +99,6 @@ impl OutgoingSet {
         else {
             return;
         };
-        for input in &sent.tx.inputs {
-            let at = (*chain, input.previous_output);
-            if let Some(spenders) = self.by_input.get_mut(&at) {
-                spenders.retain(|spender| spender != txid);
-                if spenders.is_empty() {
-                    self.by_input.remove(&at);
-                }
-            }
-        }
         let replaced = sent.replaces.and_then(|old| self.get_mut(chain, &old));
         if let Some(replaced) = replaced.filter(|old| old.replaced_by == Some(*txid)) {
             replaced.replaced_by = None;

@@ -16,17 +16,13 @@ use quarry_core::primitives::{
 };
 
 use super::coin_selection::{
-    DUST_LIMIT, FeeRate, INPUT_BYTES, MAX_TX_BYTES, Selection, Target, WalletCoin,
-    select_with_dust_limit, tx_bytes,
+    FeeRate, INPUT_BYTES, MAX_TX_BYTES, Selection, Target, WalletCoin, select_coins, tx_bytes,
 };
 use crate::wallet::error::{PaymentError, WalletError};
 
 /// The highest fee in satoshis that a transaction may pay unless configured otherwise: 0.1 coin
 /// (Bitcoin Core, `DEFAULT_TRANSACTION_MAXFEE`).
 pub const ABSURD_FEE: u64 = COIN / 10;
-/// Has no effect: [`ABSURD_FEE`] applies to a payment of any amount.
-#[deprecated(note = "the fee limit does not depend on the amount")]
-pub const ABSURD_FEE_SHARE: u64 = 10;
 
 /// The highest `nSequence` that enables `nLockTime`.
 pub(crate) const SEQUENCE_LOCKED: u32 = SEQUENCE_FINAL - 1;
@@ -67,14 +63,18 @@ pub struct Payment {
     pub replaceable: bool,
     /// The maximum transaction size in bytes, at most [`MAX_TX_BYTES`].
     pub max_bytes: u64,
-    /// Whether to skip the [`ABSURD_FEE`] check.
-    pub allow_absurd_fee: bool,
+    /// Paid on top of the transaction's own fee, to raise its unconfirmed ancestors to its rate.
+    pub ancestor_fee: Amount,
+    /// The highest acceptable fee.
+    pub max_fee: Amount,
+    /// The least change in satoshis. A smaller remainder is added to the fee.
+    pub dust_limit: u64,
 }
 
 impl Payment {
     /// Creates a payment with the defaults: the sender pays the fee, and change is the last output.
     #[must_use]
-    pub const fn new(
+    pub fn new(
         recipients: Vec<(PubkeyHash, Amount)>,
         fee_rate: FeeRate,
         change: PubkeyHash,
@@ -92,30 +92,15 @@ impl Payment {
             least_fee: Amount::ZERO,
             replaceable: false,
             max_bytes: MAX_TX_BYTES,
-            allow_absurd_fee: false,
-        }
-    }
-}
-
-/// The terms of a payment's fee that come from the node rather than from the payer.
-#[derive(Debug, Clone, Copy)]
-pub struct FeeTerms {
-    /// Paid on top of the transaction's own fee, to raise its unconfirmed ancestors to its rate.
-    pub ancestor_fee: Amount,
-    /// The highest acceptable fee, unless the payment sets `allow_absurd_fee`.
-    pub max_fee: Amount,
-    /// The least change in satoshis. A smaller remainder is added to the fee.
-    pub(crate) dust_limit: u64,
-}
-
-impl Default for FeeTerms {
-    fn default() -> Self {
-        Self {
             ancestor_fee: Amount::ZERO,
-            max_fee: Amount::from_units(ABSURD_FEE).expect("0.1 coin is a valid amount"),
-            dust_limit: DUST_LIMIT,
+            max_fee: default_max_fee(),
+            dust_limit: 1,
         }
     }
+}
+
+pub(crate) fn default_max_fee() -> Amount {
+    Amount::from_units(ABSURD_FEE).expect("0.1 coin is a valid amount")
 }
 
 /// Returns the lock time that keeps a transaction out of blocks that compete with the tip, so that
@@ -156,7 +141,6 @@ impl PreparedTransaction {
     }
 
     /// Pays the change output, if there is one, to `hash`.
-    #[doc(hidden)]
     pub fn set_change_address(&mut self, hash: &PubkeyHash) {
         let position = self.change_position;
         if let Some(output) = position.and_then(|at| self.tx.outputs.get_mut(at)) {
@@ -210,20 +194,12 @@ pub fn sign_prepared(
 /// # Errors
 /// [`PaymentError`].
 pub fn prepare(payment: &Payment) -> Result<PreparedTransaction, PaymentError> {
-    prepare_with(payment, FeeTerms::default())
-}
-
-/// Like [`prepare`], with the node's fee terms.
-pub(crate) fn prepare_with(
-    payment: &Payment,
-    terms: FeeTerms,
-) -> Result<PreparedTransaction, PaymentError> {
     let target = check_recipients(payment)?;
-    let mut selection = with_extra_fee(payment, &target, terms)?;
+    let mut selection = with_extra_fee(payment, &target)?;
     if selection.fee < payment.least_fee {
-        selection = with_min_fee(payment, &target, &selection, terms)?;
+        selection = with_min_fee(payment, &target, &selection)?;
     }
-    if selection.fee > terms.max_fee && !payment.allow_absurd_fee {
+    if selection.fee > payment.max_fee {
         let (fee, amount) = (selection.fee, target.amount);
         return Err(PaymentError::AbsurdFee { fee, amount });
     }
@@ -262,19 +238,14 @@ pub(crate) fn prepare_with(
 }
 
 /// Selects coins for `target` and for a fee that exceeds its rate by the ancestors' fee.
-fn with_extra_fee(
-    payment: &Payment,
-    target: &Target,
-    terms: FeeTerms,
-) -> Result<Selection, PaymentError> {
-    let extra = terms.ancestor_fee;
+fn with_extra_fee(payment: &Payment, target: &Target) -> Result<Selection, PaymentError> {
+    let extra = payment.ancestor_fee;
     let raised = |amount: Amount| amount.checked_add(extra).ok_or(PaymentError::SumOverflow);
     let mut target = *target;
     if !target.recipients_pay {
         target.amount = raised(target.amount)?;
     }
-    let mut selection =
-        select_with_dust_limit(&payment.fixed, &payment.from, &target, terms.dust_limit)?;
+    let mut selection = select_coins(&payment.fixed, &payment.from, &target)?;
     selection.fee = raised(selection.fee)?;
     Ok(selection)
 }
@@ -284,7 +255,6 @@ fn with_min_fee(
     payment: &Payment,
     target: &Target,
     selection: &Selection,
-    terms: FeeTerms,
 ) -> Result<Selection, PaymentError> {
     let outputs = target.outputs + u64::from(selection.change.is_some());
     let inputs = u64::try_from(selection.coins.len()).unwrap_or(u64::MAX);
@@ -294,7 +264,7 @@ fn with_min_fee(
         fee_rate: FeeRate::per_kilobyte(u64::try_from(rate).unwrap_or(u64::MAX)),
         ..*target
     };
-    select_with_dust_limit(&payment.fixed, &payment.from, &target, terms.dust_limit)
+    select_coins(&payment.fixed, &payment.from, &target)
 }
 
 fn pays(hash: PubkeyHash, amount: Amount) -> TxOut {
@@ -349,6 +319,7 @@ fn check_recipients(payment: &Payment) -> Result<Target, PaymentError> {
         fee_rate: payment.fee_rate,
         recipients_pay: !payment.fee_payers.is_empty(),
         max_bytes: payment.max_bytes,
+        dust_limit: payment.dust_limit,
     })
 }
 

@@ -159,7 +159,7 @@ fn imported_keys_are_usable_and_encrypted_on_disk() {
 #[test]
 fn watch_only_wallet_derives_addresses_but_cannot_sign() {
     let (_dir, path) = temp_wallet_path();
-    let mut wallet = Wallet::create_watch_only(&path).expect("create");
+    let mut wallet = Wallet::create_watch_only(&path, 0).expect("create");
     assert!(!wallet.is_locked() && !wallet.has_private_keys() && !wallet.is_encrypted());
     assert!(matches!(
         wallet.new_address(COIN_TYPE),
@@ -223,7 +223,7 @@ fn watch_only_wallet_derives_addresses_but_cannot_sign() {
 #[test]
 fn a_long_range_is_imported_in_steps() {
     let (_dir, path) = temp_wallet_path();
-    let mut wallet = Wallet::create_watch_only(&path).expect("create");
+    let mut wallet = Wallet::create_watch_only(&path, 0).expect("create");
     let of = |first, end| Import {
         range: (first, end),
         ..import(ranged(false), true)
@@ -268,7 +268,10 @@ fn payment_to_lookahead_reveals_addresses() {
     assert!(!is_revealed.expect("written"), "beyond the lookahead");
     let before = copy.address_ranges(COIN_TYPE);
     assert!(copy.mark_used(COIN_TYPE, &[made[5]]).expect("written"));
-    assert_eq!(copy.lookahead_since(COIN_TYPE, &before), made[21..=25]);
+    assert_eq!(
+        copy.unrevealed(COIN_TYPE, crate::wallet::GAP_LIMIT, Some(&before)),
+        made[21..=25]
+    );
     assert!(copy.mark_used(COIN_TYPE, &[made[20]]).expect("written"));
     assert_eq!(copy.address_ranges(COIN_TYPE).external, 21);
     assert!(copy.lookahead(COIN_TYPE).contains(&made[40]));
@@ -285,7 +288,7 @@ fn payment_to_lookahead_reveals_addresses() {
 #[test]
 fn discovery_extends_imported_range_in_one_pass() {
     let (_dir, path) = temp_wallet_path();
-    let mut wallet = Wallet::create_watch_only(&path).expect("create");
+    let mut wallet = Wallet::create_watch_only(&path, 0).expect("create");
     wallet
         .import(COIN_TYPE, &[import(ranged(false), true)])
         .expect("import");

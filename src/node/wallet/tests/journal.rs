@@ -4,11 +4,11 @@ use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use quarry_core::primitives::{Amount, ChainId, Coin, OutPoint, PubkeyHash, Txid};
+use quarry_core::primitives::{Amount, ChainId, OutPoint, PubkeyHash, Txid};
 
 use super::super::persist::format::OutgoingRecord;
 use super::super::testing::transaction;
-use super::super::{Branch, Outgoing, PaymentId, Wallet, WalletCoin, WalletError};
+use super::super::{Branch, Outgoing, PaymentId, Wallet, WalletError};
 use super::{COIN_TYPE, encrypted, plain};
 
 const CHAIN: ChainId = ChainId::from_bytes([1; 32]);
@@ -60,8 +60,6 @@ fn outgoing_txs_persist_per_chain_with_metadata() {
     assert_eq!(kept[1], second);
     let elsewhere = ChainId::from_bytes([2; 32]);
     assert_eq!(again.outgoing(&elsewhere).count(), 0);
-    let spent = second.tx.inputs[0].previous_output;
-    assert_eq!(again.outgoing_spenders(&CHAIN, &spent), [second.txid]);
 
     wallet
         .forget_outgoing(CHAIN, second.txid)
@@ -69,7 +67,6 @@ fn outgoing_txs_persist_per_chain_with_metadata() {
     let again = Wallet::open(wallet.path()).expect("open");
     let kept: Vec<Outgoing> = again.outgoing(&CHAIN).cloned().collect();
     assert_eq!((kept.len(), kept[0].replaced_by), (1, None));
-    assert!(again.outgoing_spenders(&CHAIN, &spent).is_empty());
     let long = Outgoing {
         comment: "x".repeat(2_000),
         ..sent(4)
@@ -78,29 +75,6 @@ fn outgoing_txs_persist_per_chain_with_metadata() {
         wallet.record_outgoing(CHAIN, &[long], |_| false),
         Err(WalletError::TextTooLong { .. })
     ));
-}
-
-#[test]
-fn replaced_tx_reserves_no_coin_without_a_node() {
-    let (_dir, mut wallet) = plain();
-    let coins = [0, 1].map(|vout| WalletCoin {
-        outpoint: OutPoint {
-            txid: Txid::ZERO,
-            vout,
-        },
-        coin: Coin {
-            value: Amount::ZERO,
-            pubkey_hash: PubkeyHash::ZERO,
-            height: 1,
-            is_coinbase: false,
-        },
-        confirmations: 1,
-    });
-    let both = transaction(&coins.map(|coin| coin.outpoint), [(PubkeyHash::ZERO, 1)], 0);
-    record(&mut wallet, Outgoing::new(both, 9));
-    assert!(wallet.not_reserved(&CHAIN, &coins).is_empty());
-    record(&mut wallet, sent(1));
-    assert_eq!(wallet.not_reserved(&CHAIN, &coins), coins[..1]);
 }
 
 /// Outgoing transactions go to the journal. About 335 large ones would exceed the wallet file's

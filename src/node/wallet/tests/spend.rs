@@ -8,10 +8,18 @@ use quarry_core::primitives::{
 };
 
 use super::*;
+use crate::wallet::spend::tx_builder::sweep_amounts;
+use crate::wallet::testing::DUST_LIMIT;
 use crate::wallet::{
-    DUST_LIMIT, FeeRate, Outgoing, Payment, PaymentError, SignedTransaction, WalletCoin,
-    WalletError, build_and_sign, prepare, prepare_all,
+    FeeRate, Payment, PaymentError, SignedTransaction, WalletCoin, WalletError, prepare,
+    sign_prepared,
 };
+
+fn pay(wallet: &Wallet, request: &Payment) -> Result<SignedTransaction, PaymentError> {
+    sign_prepared(&ChainSpec::regtest(), prepare(request)?, |hash| {
+        wallet.secret_key_for(hash)
+    })
+}
 
 fn amount(units: u64) -> Amount {
     Amount::from_units(units).expect("amount")
@@ -40,7 +48,10 @@ fn payee(tag: u8) -> PubkeyHash {
 
 fn payment(from: Vec<WalletCoin>, units: u64) -> Payment {
     let recipients = vec![(payee(0xaa), amount(units))];
-    Payment::new(recipients, FeeRate::ZERO, payee(0xcc), from)
+    Payment {
+        dust_limit: DUST_LIMIT,
+        ..Payment::new(recipients, FeeRate::ZERO, payee(0xcc), from)
+    }
 }
 
 /// Asserts that every input has a valid signature by its owner, and that inputs equal outputs plus
@@ -83,7 +94,7 @@ fn signs_every_input_with_its_own_key() {
         ];
         let mut request = payment(from.clone(), 60 * COIN);
         request.fee_rate = FeeRate::per_byte(7);
-        let signed = wallet.pay(&ChainSpec::regtest(), &request).expect("pay");
+        let signed = pay(&wallet, &request).expect("pay");
         assert_eq!(signed.tx.inputs.len(), 4);
         assert_valid(&signed, &from);
         let size = u64::try_from(signed.tx.encoded_len()).expect("small");
@@ -97,10 +108,7 @@ fn signs_every_input_with_its_own_key() {
             Some(payee(0xcc))
         );
         assert_eq!(
-            wallet
-                .pay(&ChainSpec::regtest(), &request)
-                .expect("again")
-                .txid,
+            pay(&wallet, &request).expect("again").txid,
             signed.txid,
             "deterministic"
         );
@@ -113,53 +121,17 @@ fn can_send_entire_balance_but_no_more() {
     let (_dir, mut wallet) = plain();
     let hash = wallet.new_address(COIN_TYPE).expect("new");
     let from = vec![coin_of(hash, 1, 50 * COIN)];
-    let error = wallet
-        .pay(&ChainSpec::regtest(), &payment(from.clone(), 51 * COIN))
-        .expect_err("insufficient funds");
+    let error = pay(&wallet, &payment(from.clone(), 51 * COIN)).expect_err("insufficient funds");
     assert_eq!(
         error.to_string(),
         "not enough funds: 50 available, 51 needed with the fee"
     );
-    let signed = wallet
-        .pay(&ChainSpec::regtest(), &payment(from.clone(), 50 * COIN))
-        .expect("pay");
+    let signed = pay(&wallet, &payment(from.clone(), 50 * COIN)).expect("pay");
     assert_eq!(
         (signed.fee, signed.change, signed.tx.outputs.len()),
         (Amount::ZERO, None, 1)
     );
     assert_valid(&signed, &from);
-}
-
-/// Only users of the library call `Wallet::pay`.
-#[test]
-fn released_pay_skips_reserved_and_locked_coins() {
-    let (_dir, mut wallet) = plain();
-    let hash = wallet.new_address(COIN_TYPE).expect("new");
-    let spec = ChainSpec::regtest();
-    let from = vec![coin_of(hash, 1, 40 * COIN), coin_of(hash, 2, 50 * COIN)];
-    let request = payment(from.clone(), 30 * COIN);
-    let spent = |signed: &SignedTransaction| signed.tx.inputs[0].previous_output;
-
-    let unconfirmed = wallet.pay(&spec, &request).expect("sufficient funds");
-    assert_eq!(spent(&unconfirmed), from[0].outpoint);
-    let recorded = [Outgoing::new(unconfirmed.tx.clone(), 9)];
-    let recorded = wallet.record_outgoing(spec.chain_id(), &recorded, |_| false);
-    recorded.expect("the directory is writable");
-    let next = wallet.pay(&spec, &request).expect("sufficient funds");
-    assert_eq!(spent(&next), from[1].outpoint);
-
-    let locked = wallet.lock_coins(spec.chain_id(), &[from[1].outpoint]);
-    locked.expect("the directory is writable");
-    let rejected = wallet.pay(&spec, &request);
-    assert!(matches!(rejected, Err(PaymentError::Reserved)));
-    let too_much = wallet.pay(&spec, &payment(from, 91 * COIN));
-    assert!(matches!(too_much, Err(PaymentError::NotEnoughFunds { .. })));
-    let abandoned = wallet.abandon(&spec.chain_id(), &[unconfirmed.txid]);
-    abandoned.expect("the directory is writable");
-    assert_eq!(
-        wallet.pay(&spec, &request).expect("sufficient funds").txid,
-        unconfirmed.txid
-    );
 }
 
 /// Covers scenario W5.
@@ -168,11 +140,7 @@ fn invalid_payments_get_specific_errors() {
     let (_dir, mut wallet) = plain();
     let hash = wallet.new_address(COIN_TYPE).expect("new");
     let from = vec![coin_of(hash, 1, 50 * COIN)];
-    let rejected = |request: &Payment| {
-        wallet
-            .pay(&ChainSpec::regtest(), request)
-            .expect_err("must be rejected")
-    };
+    let rejected = |request: &Payment| pay(&wallet, request).expect_err("must be rejected");
 
     let mut request = payment(from.clone(), COIN);
     request.recipients.clear();
@@ -203,7 +171,7 @@ fn reported_fee_equals_inputs_minus_outputs() {
             fee_rate: FeeRate::per_byte(fee_rate),
             ..payment(from.clone(), COIN - rest)
         };
-        let signed = wallet.pay(&ChainSpec::regtest(), &request).expect("pay");
+        let signed = pay(&wallet, &request).expect("pay");
         assert_valid(&signed, &from);
         assert_eq!(signed.change.is_some(), rest == DUST_LIMIT);
     }
@@ -221,8 +189,11 @@ fn recipient_amount_may_be_below_dust_limit() {
     assert!((1..DUST_LIMIT).contains(&left), "{left}");
 
     let to = [(payee(2), None), (payee(3), None)];
-    let all = |units| prepare_all(&[coin_of(hash, 1, units)], &to, FeeRate::ZERO, 0);
-    assert_eq!(all(2).expect("one satoshi each").tx.outputs.len(), 2);
+    let all = |units| sweep_amounts(&[coin_of(hash, 1, units)], &to, FeeRate::ZERO, Amount::ZERO);
+    assert_eq!(
+        all(2).expect("one satoshi each"),
+        [(payee(2), amount(1)), (payee(3), amount(1))]
+    );
     assert!(matches!(all(1), Err(PaymentError::NotEnoughFunds { .. })));
 }
 
@@ -242,29 +213,23 @@ fn absurd_fee_requires_override() {
     // 226 bytes at 100,000 sat/vB cost 0.226 coins.
     let mut request = with_rate(COIN, 100_000);
     assert!(matches!(
-        wallet.pay(&ChainSpec::regtest(), &request),
+        pay(&wallet, &request),
         Err(PaymentError::AbsurdFee { .. })
     ));
-    request.allow_absurd_fee = true;
+    request.max_fee = Amount::MAX;
     assert_valid(
-        &wallet
-            .pay(&ChainSpec::regtest(), &request)
-            .expect("the absurd fee is allowed"),
+        &pay(&wallet, &request).expect("the absurd fee is allowed"),
         &from,
     );
     assert!(matches!(
-        wallet.pay(&ChainSpec::regtest(), &with_rate(40 * COIN, 100_000)),
+        pay(&wallet, &with_rate(40 * COIN, 100_000)),
         Err(PaymentError::AbsurdFee { .. })
     ));
     assert!(
-        wallet
-            .pay(&ChainSpec::regtest(), &with_rate(DUST_LIMIT, 40_000))
-            .is_ok(),
+        pay(&wallet, &with_rate(DUST_LIMIT, 40_000)).is_ok(),
         "the fee is under 0.1 coin"
     );
-    let error = wallet
-        .pay(&ChainSpec::regtest(), &with_rate(COIN, u64::MAX))
-        .expect_err("must be rejected");
+    let error = pay(&wallet, &with_rate(COIN, u64::MAX)).expect_err("must be rejected");
     assert!(matches!(
         error,
         PaymentError::FeeRateTooHigh { rate: u64::MAX }
@@ -277,12 +242,10 @@ fn locked_wallet_cannot_sign() {
     let hash = wallet.new_address(COIN_TYPE).expect("new");
     let request = payment(vec![coin_of(hash, 1, COIN)], COIN);
     wallet.lock().expect("lock");
-    let error = wallet
-        .pay(&ChainSpec::regtest(), &request)
-        .expect_err("locked");
+    let error = pay(&wallet, &request).expect_err("locked");
     assert!(matches!(error, PaymentError::Wallet(WalletError::Locked)));
     wallet.unlock(PASSPHRASE).expect("unlock");
-    assert!(wallet.pay(&ChainSpec::regtest(), &request).is_ok());
+    assert!(pay(&wallet, &request).is_ok());
 }
 
 /// A wrong key from the callback must cause an error, not an invalid transaction.
@@ -292,9 +255,11 @@ fn a_key_of_another_address_is_not_used() {
     let one = wallet.new_address(COIN_TYPE).expect("new");
     let two = wallet.new_address(COIN_TYPE).expect("new");
     let request = payment(vec![coin_of(one, 1, COIN)], COIN);
-    let result = build_and_sign(&ChainSpec::regtest(), &request, |_| {
-        wallet.secret_key_for(&two)
-    });
+    let result = sign_prepared(
+        &ChainSpec::regtest(),
+        prepare(&request).expect("sufficient funds"),
+        |_| wallet.secret_key_for(&two),
+    );
     assert!(matches!(result, Err(PaymentError::NotOurs(hash)) if hash == one));
 }
 
@@ -312,8 +277,8 @@ proptest! {
         let from: Vec<_> =
             (1_u8..).zip(&values).map(|(tag, units)| coin_of(hash, tag, *units)).collect();
         let units = (values.iter().sum::<u64>() / 100 * share).max(1);
-        let request = Payment { fee_rate: FeeRate::per_byte(fee_rate), allow_absurd_fee: true, ..payment(from.clone(), units) };
-        match wallet.pay(&ChainSpec::regtest(), &request) {
+        let request = Payment { fee_rate: FeeRate::per_byte(fee_rate), max_fee: Amount::MAX, ..payment(from.clone(), units) };
+        match pay(&wallet, &request) {
             Ok(signed) => {
                 assert_valid(&signed, &from);
                 prop_assert!(signed.change.is_none_or(|change| change.units() >= DUST_LIMIT));

@@ -13,7 +13,6 @@
 //! - A rescan followed by [`TxStore::restore`] rebuilds an equal store (W6 in `tests/faults.md`).
 
 mod checkpoint;
-mod compat;
 mod confirmed;
 mod entry;
 mod funds;

@@ -197,7 +197,7 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
                  disabled.",
             ));
         }
-        (true, None) => Wallet::create_watch_only_at(&path, call.context.now()),
+        (true, None) => Wallet::create_watch_only(&path, call.context.now()),
         (false, passphrase) => Wallet::create_at(&path, passphrase, call.context.now()),
     };
     let mut wallet = made.map_err(|error| match error {

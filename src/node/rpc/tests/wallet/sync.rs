@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use quarry_core::keys::sign_input;
-use quarry_core::os::files::unfinished;
+use quarry_core::os::files::temp_path;
 use quarry_core::primitives::{COIN, Encode, OutPoint};
 use serde_json::{Value, json};
 
@@ -238,7 +238,7 @@ fn unrecorded_transaction_is_not_sent_and_rejected_one_is_not_recorded() {
     let node = Node::new();
     node.mine_to_wallet("", 3);
     // A directory at the temporary file's path makes the write fail, even for root.
-    let obstacle = unfinished(&node.dir.path().join("wallet.json.sent"));
+    let obstacle = temp_path(&node.dir.path().join("wallet.json.sent"));
     std::fs::create_dir(&obstacle).expect("writable directory");
     assert_eq!(
         node.wallet_error_code("", "sendtoaddress", json!([EXTERNAL_ADDRESS, 1])),

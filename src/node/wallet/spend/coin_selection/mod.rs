@@ -12,10 +12,6 @@ use quarry_core::primitives::{Amount, Coin, OutPoint, compact_size_len};
 
 use crate::wallet::error::PaymentError;
 
-/// Minimum change amount in satoshis of this module's public functions; a smaller remainder is added
-/// to the fee. This is Bitcoin Core's P2PKH dust limit, the cost of creating and spending an output at
-/// 3 sat/vB (`GetDustThreshold`). A node's wallets use the limit of its mempool instead.
-pub const DUST_LIMIT: u64 = 546;
 /// Maximum size of a built transaction in bytes: Bitcoin Core's relay limit
 /// (`MAX_STANDARD_TX_WEIGHT` / 4).
 pub const MAX_TX_BYTES: u64 = 100_000;
@@ -90,6 +86,8 @@ pub struct Target {
     pub recipients_pay: bool,
     /// The maximum transaction size in bytes, at most [`MAX_TX_BYTES`].
     pub max_bytes: u64,
+    /// The least change in satoshis. A smaller remainder is added to the fee.
+    pub dust_limit: u64,
 }
 
 impl Target {
@@ -115,7 +113,7 @@ pub struct Selection {
     pub coins: Vec<WalletCoin>,
     /// The fee.
     pub fee: Amount,
-    /// The change amount, which is never below [`DUST_LIMIT`].
+    /// The change amount, which is never below the dust limit.
     pub change: Option<Amount>,
 }
 
@@ -128,35 +126,17 @@ impl Selection {
     }
 }
 
-/// Selects coins for `target`. Tries a changeless selection, then the smallest sufficient single
-/// coin, then largest-first. The order of `coins` does not affect the result.
+/// Selects coins for `target`. Spends the `fixed` coins, in order, and adds others only if needed. Tries
+/// a changeless selection, then the smallest sufficient single coin, then largest-first. The order of
+/// `coins` does not affect the result.
 ///
 /// # Errors
 /// [`PaymentError::NotEnoughFunds`], [`PaymentError::TooLarge`], [`PaymentError::FeeRateTooHigh`],
 /// [`PaymentError::SumOverflow`], [`PaymentError::DuplicateCoin`].
-pub fn select_coins(coins: &[WalletCoin], target: &Target) -> Result<Selection, PaymentError> {
-    select_with(&[], coins, target)
-}
-
-/// Like [`select_coins`], but always spends the `fixed` coins, in order, and adds others only if
-/// needed.
-///
-/// # Errors
-/// See [`select_coins`].
-pub fn select_with(
+pub(super) fn select_coins(
     fixed: &[WalletCoin],
     coins: &[WalletCoin],
     target: &Target,
-) -> Result<Selection, PaymentError> {
-    select_with_dust_limit(fixed, coins, target, DUST_LIMIT)
-}
-
-/// Like [`select_with`], where the least change is `dust_limit` satoshis.
-pub(super) fn select_with_dust_limit(
-    fixed: &[WalletCoin],
-    coins: &[WalletCoin],
-    target: &Target,
-    dust_limit: u64,
 ) -> Result<Selection, PaymentError> {
     let mut seen: HashSet<OutPoint> = HashSet::with_capacity(coins.len());
     let all = fixed.iter().chain(coins);
@@ -165,7 +145,7 @@ pub(super) fn select_with_dust_limit(
     }
     let fixed_sum = sum(fixed.iter())?;
     if !fixed.is_empty() && fixed_sum >= needed(target, count(fixed))? {
-        return finish(fixed.to_vec(), fixed_sum, target, dust_limit);
+        return finish(fixed.to_vec(), fixed_sum, target);
     }
     // Sort by descending value, descending age, then outpoint. A total order makes the result
     // deterministic.
@@ -183,9 +163,9 @@ pub(super) fn select_with_dust_limit(
     // Of equal minima, `min_by_key` returns the first, which is the oldest.
     if let Some(one) = sorted.iter().filter(covers).min_by_key(|it| it.coin.value) {
         let total = sum(fixed.iter().chain([one]))?;
-        return finish([fixed, &[*one]].concat(), total, target, dust_limit);
+        return finish([fixed, &[*one]].concat(), total, target);
     }
-    select_largest(start, &sorted, target, dust_limit)
+    select_largest(start, &sorted, target)
 }
 
 /// Searches for a changeless selection by branch and bound.
@@ -234,7 +214,6 @@ fn select_largest(
     (fixed, fixed_sum): (&[WalletCoin], Amount),
     sorted: &[WalletCoin],
     target: &Target,
-    dust_limit: u64,
 ) -> Result<Selection, PaymentError> {
     let available = sum(fixed.iter().chain(sorted))?;
     if available < target.amount {
@@ -256,7 +235,7 @@ fn select_largest(
             .checked_add(coin.coin.value)
             .ok_or(PaymentError::SumOverflow)?;
         if total >= needed(target, count(&chosen))? {
-            return finish(chosen, total, target, dust_limit);
+            return finish(chosen, total, target);
         }
     }
     let needed = needed(target, count(&chosen).max(1))?;
@@ -268,14 +247,13 @@ fn finish(
     coins: Vec<WalletCoin>,
     total: Amount,
     target: &Target,
-    dust_limit: u64,
 ) -> Result<Selection, PaymentError> {
     let inputs = count(&coins);
     let rest = total
         .checked_sub(target.amount)
         .ok_or(PaymentError::SumOverflow)?;
     // Check for dust first: the transaction may fit the size limit only without a change output.
-    if rest.units() < dust_limit {
+    if rest.units() < target.dust_limit {
         return finish_without_change(coins, total, target);
     }
     let fee = target
@@ -286,7 +264,7 @@ fn finish(
     } else {
         rest.checked_sub(fee)
     };
-    match change.filter(|change| change.units() >= dust_limit) {
+    match change.filter(|change| change.units() >= target.dust_limit) {
         Some(change) => Ok(Selection {
             coins,
             fee,

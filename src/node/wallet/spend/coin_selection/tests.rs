@@ -1,5 +1,6 @@
 //! Tests of coin selection order, fees, change and conservation of value.
 
+use crate::wallet::testing::DUST_LIMIT;
 use proptest::prelude::*;
 use quarry_core::primitives::{COIN, PubkeyHash, Txid};
 
@@ -28,6 +29,7 @@ fn target(units: u64, fee_rate: u64) -> Target {
         fee_rate: FeeRate::per_byte(fee_rate),
         recipients_pay: false,
         max_bytes: MAX_TX_BYTES,
+        dust_limit: DUST_LIMIT,
     }
 }
 
@@ -47,7 +49,7 @@ fn prefers_changeless_then_smallest_sufficient_then_largest_first() {
         coin(3, 20 * COIN),
         coin(4, 30 * COIN),
     ];
-    let pick = |units| select_coins(&coins, &target(units, 0)).expect("sufficient funds");
+    let pick = |units| select_coins(&[], &coins, &target(units, 0)).expect("sufficient funds");
     assert_eq!(values(&pick(20 * COIN)), [20 * COIN]);
     assert_eq!(pick(20 * COIN).change, None);
     assert_eq!(values(&pick(21 * COIN)), [30 * COIN]);
@@ -69,19 +71,19 @@ fn recipients_can_pay_the_fee() {
         recipients_pay: true,
         ..target(units, 10)
     };
-    let exact = select_coins(&coins, &subtracted(70_000)).expect("sufficient funds");
+    let exact = select_coins(&[], &coins, &subtracted(70_000)).expect("sufficient funds");
     assert_eq!(exact.fee.units(), 10 * tx_bytes(2, 1).expect("small"));
     assert_eq!(exact.change, None);
     let part = |chosen: &Selection, units| {
         chosen.recipients_part(Amount::from_units(units).expect("amount"))
     };
     assert_eq!(part(&exact, 70_000), exact.fee.units());
-    let less = select_coins(&coins, &subtracted(45_000)).expect("sufficient funds");
+    let less = select_coins(&[], &coins, &subtracted(45_000)).expect("sufficient funds");
     assert_eq!(less.fee.units(), 10 * tx_bytes(1, 2).expect("small"));
     assert_eq!(less.change.map(Amount::units), Some(5_000));
     assert_eq!(part(&less, 45_000), less.fee.units());
     // The change would be dust, so it goes to the fee and reduces the recipients' share.
-    let dust = select_coins(&coins, &subtracted(49_900)).expect("sufficient funds");
+    let dust = select_coins(&[], &coins, &subtracted(49_900)).expect("sufficient funds");
     assert_eq!(dust.change, None);
     assert_eq!(dust.fee.units(), 10 * tx_bytes(1, 1).expect("small"));
     assert_eq!(part(&dust, 49_900), dust.fee.units() - 100);
@@ -90,7 +92,7 @@ fn recipients_can_pay_the_fee() {
         fee_rate: FeeRate::ZERO,
         ..subtracted(49_900)
     };
-    let free = select_coins(&coins, &free).expect("sufficient funds");
+    let free = select_coins(&[], &coins, &free).expect("sufficient funds");
     assert_eq!((free.fee.units(), part(&free, 49_900)), (100, 0));
 }
 
@@ -98,11 +100,11 @@ fn recipients_can_pay_the_fee() {
 fn fixed_coins_are_used_first_and_others_only_if_needed() {
     let fixed = [coin(1, 30_000), coin(2, 1_000)];
     let others = [coin(3, 50_000), coin(4, 8_000)];
-    let pick = |units| select_with(&fixed, &others, &target(units, 0)).expect("sufficient funds");
+    let pick = |units| select_coins(&fixed, &others, &target(units, 0)).expect("sufficient funds");
     assert_eq!(values(&pick(10_000)), [30_000, 1_000]);
     assert_eq!(values(&pick(39_000)), [30_000, 1_000, 8_000]);
     assert_eq!(values(&pick(40_000)), [30_000, 1_000, 50_000]);
-    let twice = select_with(&fixed, &fixed, &target(1, 0));
+    let twice = select_coins(&fixed, &fixed, &target(1, 0));
     assert!(matches!(twice, Err(PaymentError::DuplicateCoin(_))));
 }
 
@@ -110,9 +112,9 @@ fn fixed_coins_are_used_first_and_others_only_if_needed() {
 #[test]
 fn entire_balance_is_spendable_at_zero_fee() {
     let coins = [coin(1, 50 * COIN)];
-    let all = select_coins(&coins, &target(50 * COIN, 0)).expect("sufficient funds");
+    let all = select_coins(&[], &coins, &target(50 * COIN, 0)).expect("sufficient funds");
     assert_eq!((all.fee, all.change), (Amount::ZERO, None));
-    let error = select_coins(&coins, &target(51 * COIN, 0)).expect_err("insufficient funds");
+    let error = select_coins(&[], &coins, &target(51 * COIN, 0)).expect_err("insufficient funds");
     let (available, needed) = (
         coins[0].coin.value,
         Amount::from_units(51 * COIN).expect("amount"),
@@ -122,15 +124,16 @@ fn entire_balance_is_spendable_at_zero_fee() {
         PaymentError::NotEnoughFunds { available, needed }.to_string()
     );
     assert!(matches!(
-        select_coins(&[], &target(1, 0)),
+        select_coins(&[], &[], &target(1, 0)),
         Err(PaymentError::NotEnoughFunds { .. })
     ));
 }
 
 #[test]
 fn change_at_the_dust_limit_is_made_and_below_it_is_not() {
-    let with_rest =
-        |rest| select_coins(&[coin(1, COIN + rest)], &target(COIN, 0)).expect("sufficient funds");
+    let with_rest = |rest| {
+        select_coins(&[], &[coin(1, COIN + rest)], &target(COIN, 0)).expect("sufficient funds")
+    };
     assert_eq!(
         with_rest(DUST_LIMIT).change,
         Amount::from_units(DUST_LIMIT).ok()
@@ -147,14 +150,14 @@ fn size_limit_ignores_absent_change_output() {
         max_bytes: tx_bytes(1, 1).expect("small"),
         ..target(COIN, 0)
     };
-    let chosen = select_with(&coins, &[], &exact).expect("the transaction fits the size limit");
+    let chosen = select_coins(&coins, &[], &exact).expect("the transaction fits the size limit");
     assert_eq!(chosen.change, None);
     let less = Target {
         amount: Amount::from_units(COIN / 2).expect("amount"),
         ..exact
     };
     assert!(matches!(
-        select_with(&coins, &[], &less),
+        select_coins(&coins, &[], &less),
         Err(PaymentError::TooLarge { .. })
     ));
 }
@@ -162,7 +165,7 @@ fn size_limit_ignores_absent_change_output() {
 #[test]
 fn invalid_targets_and_duplicate_coins_are_rejected() {
     let coins = [coin(1, 50 * COIN)];
-    let refused = |target| select_coins(&coins, &target).expect_err("must be rejected");
+    let refused = |target| select_coins(&[], &coins, &target).expect_err("must be rejected");
     assert!(matches!(
         refused(target(1, u64::MAX)),
         PaymentError::FeeRateTooHigh { .. }
@@ -176,7 +179,7 @@ fn invalid_targets_and_duplicate_coins_are_rejected() {
         ..target(1, 0)
     };
     assert!(matches!(refused(many), PaymentError::TooLarge { .. }));
-    let twice = select_coins(&[coins[0], coins[0]], &target(1, 0));
+    let twice = select_coins(&[], &[coins[0], coins[0]], &target(1, 0));
     assert!(matches!(twice, Err(PaymentError::DuplicateCoin(point)) if point == coins[0].outpoint));
 }
 
@@ -189,10 +192,10 @@ fn rejects_selection_over_size_limit() {
             coin
         })
         .collect();
-    assert!(select_coins(&coins, &target(600 * COIN, 1)).is_ok());
-    let error = select_coins(&coins, &target(790 * COIN, 1)).expect_err("must be rejected");
+    assert!(select_coins(&[], &coins, &target(600 * COIN, 1)).is_ok());
+    let error = select_coins(&[], &coins, &target(790 * COIN, 1)).expect_err("must be rejected");
     assert!(matches!(error, PaymentError::TooLarge { .. }), "{error}");
-    let error = select_coins(&coins, &target(801 * COIN, 1)).expect_err("must be rejected");
+    let error = select_coins(&[], &coins, &target(801 * COIN, 1)).expect_err("must be rejected");
     assert!(
         matches!(error, PaymentError::NotEnoughFunds { .. }),
         "{error}"
@@ -202,9 +205,9 @@ fn rejects_selection_over_size_limit() {
 #[test]
 fn skips_uneconomical_coins() {
     let coins = [coin(1, 100_000), coin(2, 1_000), coin(3, 90_000)];
-    let chosen = select_coins(&coins, &target(150_000, 10)).expect("sufficient funds");
+    let chosen = select_coins(&[], &coins, &target(150_000, 10)).expect("sufficient funds");
     assert_eq!(values(&chosen), [100_000, 90_000]);
-    let error = select_coins(&coins, &target(187_000, 10)).expect_err("insufficient funds");
+    let error = select_coins(&[], &coins, &target(187_000, 10)).expect_err("insufficient funds");
     assert!(matches!(error, PaymentError::NotEnoughFunds { .. }));
 }
 
@@ -217,7 +220,7 @@ fn small_coins_help_where_the_recipients_pay_the_fee() {
         recipients_pay: true,
         ..target(100_550, 10)
     };
-    let chosen = select_coins(&coins, &subtracted).expect("sufficient funds");
+    let chosen = select_coins(&[], &coins, &subtracted).expect("sufficient funds");
     assert_eq!(values(&chosen).iter().sum::<u64>(), 100_600);
 }
 
@@ -243,14 +246,14 @@ proptest! {
         outputs in 1..5_u64, rotate in 0..30_usize,
     ) {
         let target = Target { outputs, ..target(amount, fee_rate) };
-        let result = select_coins(&coins, &target);
+        let result = select_coins(&[], &coins, &target);
 
         let mut other_order = coins.clone();
         if !other_order.is_empty() {
             let by = rotate % other_order.len();
             other_order.rotate_left(by);
         }
-        let again = select_coins(&other_order, &target);
+        let again = select_coins(&[], &other_order, &target);
         prop_assert_eq!(result.as_ref().ok(), again.as_ref().ok());
 
         match result {

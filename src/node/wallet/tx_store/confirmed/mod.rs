@@ -378,11 +378,6 @@ impl Confirmed {
         .take_while(move |(_, coin)| coin.height <= *heights.end())
     }
 
-    /// Returns the UTXOs with a nonzero value, oldest first.
-    pub(super) fn nonzero_coins(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
-        self.coins_since(&[0, MINED], 0)
-    }
-
     /// Returns the UTXOs with a nonzero value, lowest origin first.
     pub(super) fn coins_by_origin(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
         let rewards = self.coins_since(&[MINED], 0).map(|it| (it.1.height, it));
