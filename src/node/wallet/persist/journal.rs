@@ -47,7 +47,7 @@ const MIN_COMPACT_BYTES: u64 = 1 << 20;
 /// One change recorded in the journal.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Entry {
+pub(super) enum Entry {
     /// Adds or updates an outgoing transaction.
     Sent(OutgoingRecord),
     /// Adds an idempotency key. A new payment is in the same line, so a crash leaves both or neither.

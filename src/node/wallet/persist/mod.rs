@@ -12,3 +12,5 @@ pub(super) mod io;
 pub(super) mod journal;
 pub(super) mod outgoing;
 pub(super) mod payment_ids;
+#[cfg(test)]
+mod tests;
