@@ -117,7 +117,8 @@ impl fmt::Debug for SecretKey {
 }
 
 impl PublicKey {
-    pub(super) fn from_point(point: VerifyingKey) -> Self {
+    /// Wraps a point of the curve.
+    pub fn from_point(point: VerifyingKey) -> Self {
         let mut bytes = [0; 33];
         bytes.copy_from_slice(point.to_sec1_point(true).as_bytes());
         Self { bytes, point }

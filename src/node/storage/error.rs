@@ -20,16 +20,6 @@ pub enum StorageError {
         /// The version that this program writes.
         known: u32,
     },
-    /// The database was written by an older version of Quarry. It can only be reindexed.
-    #[error("data directory {} has schema version {found}, but this program needs version {known}: run `quarry reindex` to rebuild it from its blocks", .path.display())]
-    OlderSchema {
-        /// Path of the database.
-        path: PathBuf,
-        /// The stored schema version.
-        found: u32,
-        /// The version that this program writes.
-        known: u32,
-    },
     /// The database belongs to another network.
     #[error("data directory {} belongs to another network", .path.display())]
     OtherNetwork {

@@ -304,7 +304,7 @@ fn non_empty_database_without_schema_version_is_rejected() {
 
 /// Covers scenario D9.
 #[test]
-fn older_schema_is_rejected_with_reindex_advice() {
+fn schema_that_no_release_wrote_is_corruption() {
     let (dir, store) = filled();
     let older = super::UPGRADABLE_SCHEMA - 1;
     store.put_raw(column::META, meta::SCHEMA, &older.to_be_bytes());
@@ -312,25 +312,7 @@ fn older_schema_is_rejected_with_reindex_advice() {
     let error = Store::open(dir.path(), &ChainId::ZERO, "spec")
         .err()
         .unwrap();
-    assert!(matches!(error, StorageError::OlderSchema { .. }), "{error}");
-    assert!(error.to_string().contains("quarry reindex"), "{error}");
-}
-
-/// Schema 2 had checksums, and keyed bodies by hash alone.
-///
-/// Covers scenario D9.
-#[test]
-fn schema_2_bodies_are_salvaged() {
-    let (_dir, store) = filled();
-    let genesis = ChainSpec::regtest().genesis_block();
-    let (hash, body) = (genesis.hash(), genesis.to_bytes());
-    assert_eq!(store.salvage_body(0, &hash), Some(body.clone()));
-    store.delete_raw(column::BODIES, &super::keys::block(0, &hash));
-    assert_eq!(store.salvage_body(0, &hash), None);
-    let sum = super::checksum::suffix(column::BODIES, hash.as_bytes(), &body).unwrap();
-    let entry = [&body[..], &sum].concat();
-    store.put_raw(column::BODIES, hash.as_bytes(), &entry);
-    assert_eq!(store.salvage_body(0, &hash), Some(body));
+    assert_eq!(corrupt_column(&error), column::META);
 }
 
 /// Reading one page of a million-entry history does not scan the other entries.

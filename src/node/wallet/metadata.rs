@@ -120,10 +120,6 @@ impl Wallet {
         &mut self,
         change: impl FnOnce(&mut Journal, &WriteLock) -> Result<(), WalletError>,
     ) -> Result<(), WalletError> {
-        if !self.file.outgoing.is_empty() {
-            // An empty change migrates the wallet file's outgoing transactions to the journal.
-            self.modify(|_, _| Ok(()))?;
-        }
         let lock = WriteLock::acquire(&self.path)?;
         self.refresh_journal()?;
         change(&mut self.journal, &lock)

@@ -275,9 +275,7 @@ impl Wallet {
 
     /// Applies new journal entries.
     pub(super) fn refresh_journal(&mut self) -> Result<(), WalletError> {
-        if self.journal.refresh()? {
-            self.load_legacy_outgoing();
-        }
+        self.journal.refresh()?;
         self.apply_revealed();
         Ok(())
     }
@@ -325,10 +323,6 @@ impl Wallet {
         self.reload()?;
         let mut file = self.file.clone();
         let result = change(&mut file, self.unlocked.as_mut())?;
-        if !file.outgoing.is_empty() {
-            self.journal.rewrite(&lock)?;
-            file.outgoing.clear();
-        }
         self.hash = file.save(&lock)?;
         self.stamp = FileStamp::of(&self.path);
         self.put(file);
@@ -346,16 +340,8 @@ impl Wallet {
 
     /// Reapplies the journal on top of a wallet file that was just read or written.
     fn apply_journal(&mut self) {
-        self.load_legacy_outgoing();
         self.prune_revealed();
         self.apply_revealed();
-    }
-
-    /// Loads the outgoing transactions that an older release stored in the wallet file.
-    fn load_legacy_outgoing(&mut self) {
-        for record in &self.file.outgoing {
-            self.journal.load_legacy(record);
-        }
     }
 }
 

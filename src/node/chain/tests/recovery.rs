@@ -334,25 +334,13 @@ fn reindex_rejects_other_network() {
     let (chain, _) = busy_chain();
     let target = tempfile::TempDir::new().unwrap();
     let other = ChainSpec::regtest();
-    let store = chain.reader().store();
     // Otherwise an empty import would count as complete, and the old database would be deleted.
-    for schema in [SCHEMA_VERSION, 2, 1] {
-        store.put_raw("meta", b"schema", &schema.to_be_bytes());
-        for (column, key, entry) in store.dump() {
-            if schema == 1 && column == "meta" && key != b"schema" {
-                store.put_raw(column, &key, &entry[..entry.len() - 4]);
-            }
-        }
-        let (from, to) = (chain.dir.path(), target.path());
-        let result = reindex(from, false, to, &other, &mut |_, _| true);
-        assert!(
-            matches!(
-                result,
-                Err(ReindexError::Source(ChainError::OtherNetwork { .. }))
-            ),
-            "schema {schema}"
-        );
-    }
+    let (from, to) = (chain.dir.path(), target.path());
+    let result = reindex(from, false, to, &other, &mut |_, _| true);
+    assert!(matches!(
+        result,
+        Err(ReindexError::Source(ChainError::OtherNetwork { .. }))
+    ));
 }
 
 /// A database that lost its chain ID may belong to another network. No block is imported then, and
@@ -370,30 +358,6 @@ fn reindex_is_incomplete_if_blocks_do_not_connect_to_genesis() {
         panic!("{outcome:?}");
     };
     assert!(!done.is_complete() && done.blocks == 0, "{done:?}");
-}
-
-/// Schema 1 had no checksums and no height in body keys. A reindex still reads it.
-///
-/// Covers scenario D9.
-#[test]
-fn reindex_reads_schema_1() {
-    let (chain, blocks) = busy_chain();
-    let store = chain.reader().store();
-    for (column, key, entry) in store.dump() {
-        let entry = &entry[..entry.len() - 4];
-        match column {
-            "meta" if key == b"schema" => {}
-            "bodies" | "undo" => {
-                store.delete_raw(column, &key);
-                store.put_raw(column, &key[4..], entry);
-            }
-            _ => store.put_raw(column, &key, entry),
-        }
-    }
-    store.put_raw("meta", b"schema", &1_u32.to_be_bytes());
-    let (_dir, done) = rebuilt(&chain, 1);
-    assert_eq!(done.stats.tip, blocks[9].hash());
-    assert!(done.is_complete(), "{done:?}");
 }
 
 /// A corrupt UTXO causes a storage error, never a validation result.

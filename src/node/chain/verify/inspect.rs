@@ -52,7 +52,7 @@ impl Inspection {
 /// was interrupted and resumes at the next startup.
 ///
 /// # Errors
-/// [`StorageError::Database`], a newer or older schema, or a database of another network.
+/// [`StorageError::Database`], a newer schema, or a database of another network.
 pub fn inspect(
     path: &Path,
     spec: &ChainSpec,
@@ -113,13 +113,9 @@ fn check_identity(store: &Store, path: &Path, spec: &ChainSpec) -> Result<(), Ch
             found,
             known,
         })),
-        Some(found) if found < UPGRADABLE_SCHEMA => {
-            Err(ChainError::Storage(StorageError::OlderSchema {
-                path: path_buf,
-                found,
-                known,
-            }))
-        }
+        Some(found) if found < UPGRADABLE_SCHEMA => Err(ChainError::Damaged(format!(
+            "no release has written schema version {found}"
+        ))),
         Some(_) if identity.chain_id != Some(spec.chain_id()) => {
             let error = StorageError::OtherNetwork {
                 path: path_buf,

@@ -11,9 +11,6 @@ use crate::node::datadir::reindex::{BACKUP_PREFIX, dir_size};
 use crate::node::datadir::{DataDir, NetworkDir};
 use crate::wallet::wallets_dir;
 
-/// Suffix of the temporary files that earlier versions wrote for wallets and other JSON files.
-const FORMER_ENDING: &str = ".json.tmp";
-
 /// Reports leftover temporary files in the top level of the data directory and in the directory of
 /// named wallets.
 pub(super) fn check_datadir(found: &mut DoctorReport, path: &Path) {
@@ -57,9 +54,8 @@ pub(super) fn entries(dir: &Path) -> Vec<PathBuf> {
 
 /// Reports the temporary files of interrupted atomic writes.
 fn unfinished_files(found: &mut DoctorReport, dir: &Path) {
-    let is_former = |path: &PathBuf| path.to_string_lossy().ends_with(FORMER_ENDING);
     for path in entries(dir) {
-        if is_temp_path(&path) || is_former(&path) {
+        if is_temp_path(&path) {
             let what = format!("{} is left over from an interrupted write", path.display());
             let why = "this temporary file is never read; the original file is intact";
             found.note(what, why, Some(format!("rm {}", shell_word(&path))));
@@ -108,8 +104,6 @@ mod tests {
             temp_path(&tmp.path().join("wallets/shop.json")),
             temp_path(&network.node_file()),
             temp_path(&network.mempool_file()),
-            // The temporary name that earlier versions used.
-            tmp.path().join("wallet.json.tmp"),
         ];
         for file in &files {
             fs::write(file, "").expect("the directory is writable");

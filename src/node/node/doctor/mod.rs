@@ -467,7 +467,6 @@ fn fix_for(
             }
             Some(quarry("reindex --salvage"))
         }
-        ChainError::Storage(StorageError::OlderSchema { .. }) => Some(quarry("reindex")),
         ChainError::Damaged(_) | ChainError::Storage(StorageError::Damaged { .. }) => {
             Some(quarry("reindex"))
         }

@@ -139,11 +139,8 @@ impl Store {
                 });
             }
             std::cmp::Ordering::Less if found < UPGRADABLE_SCHEMA => {
-                return Err(StorageError::OlderSchema {
-                    path: path(),
-                    found,
-                    known,
-                });
+                let reason = format!("no release has written schema version {found}");
+                return Err(StorageError::corrupt(column::META, meta::SCHEMA, reason));
             }
             std::cmp::Ordering::Less | std::cmp::Ordering::Equal => {}
         }

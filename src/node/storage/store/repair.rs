@@ -113,8 +113,6 @@ impl Store {
             .map(u32::from_be_bytes);
         let read = |key| match schema {
             Some(found) if found > SCHEMA_VERSION => Ok(None),
-            // Schema 1 had no checksums.
-            Some(1) => Ok(self.db.get_cf(self.column(column::META), key)?),
             Some(_) | None => self.get(column::META, key),
         };
         let chain_id = read(meta::CHAIN_ID)?;
@@ -265,8 +263,7 @@ impl Store {
         })
     }
 
-    /// Visits every readable header in hash order, passing `None` for a corrupt record. Also reads
-    /// older schemas.
+    /// Visits every readable header in hash order, passing `None` for a corrupt record.
     pub fn scan_headers(&self, visit: &mut dyn FnMut(BlockHash, Option<HeaderRecord>)) -> Scan {
         self.scan(column::HEADERS, &mut |key, entry| {
             let Ok(hash) = <[u8; 32]>::try_from(key) else {
@@ -287,8 +284,7 @@ impl Store {
         })
     }
 
-    /// Visits the height and hash of every readable body, which requires reading them all. Skips
-    /// bodies of older schemas, whose keys have no height.
+    /// Visits the height and hash of every readable body, which requires reading them all.
     pub fn scan_bodies(&self, visit: &mut dyn FnMut(u32, BlockHash)) {
         self.scan(column::BODIES, &mut |key, _| {
             let height = key.first_chunk().map(|height| u32::from_be_bytes(*height));
@@ -299,16 +295,13 @@ impl Store {
     }
 
     /// Returns a serialized block if it is readable and starts with the header of `hash`. The
-    /// caller must validate the rest. Also reads older schemas, whose keys have no height.
+    /// caller must validate the rest.
     pub fn salvage_body(&self, height: u32, hash: &BlockHash) -> Option<Vec<u8>> {
         let key = keys::block(height, hash);
-        let mut keys = [&key[..], hash.as_bytes()].into_iter();
-        keys.find_map(|key| {
-            let entry = self.db.get_cf(self.column(column::BODIES), key).ok()??;
-            let value = checksum::verify(column::BODIES, key, &entry).unwrap_or(&entry);
-            let header = BlockHeader::from_bytes(value.get(..HEADER_LEN)?).ok()?;
-            (header.hash() == *hash).then(|| value.to_vec())
-        })
+        let entry = self.db.get_cf(self.column(column::BODIES), key).ok()??;
+        let value = checksum::verify(column::BODIES, &key, &entry).unwrap_or(&entry);
+        let header = BlockHeader::from_bytes(value.get(..HEADER_LEN)?).ok()?;
+        (header.hash() == *hash).then(|| value.to_vec())
     }
 
     /// Scans every column family, verifying both RocksDB's checksums and the per-value ones, and

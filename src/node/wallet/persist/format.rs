@@ -11,12 +11,11 @@
 //! | 3 | locked coins |
 //! | 4 | the public keys of imported hardened ranges |
 //!
-//! A file is written with the lowest version that can hold its content, so that older releases can
-//! read it.
+//! Each version only adds optional fields, so one type reads them all. A write stores the latest version.
 //!
 //! # Invariants
 //! For every file that [`WalletFile::parse`] accepts:
-//! - The bytes are exactly those that [`WalletFile::save`] would write, including the checksum.
+//! - The bytes are exactly those that its content renders to, including the checksum.
 //! - Exactly one of `phrase` and `encryption` is present, or neither in a watch-only wallet.
 //! - The indexes of each branch run from 0 to its next index without gaps.
 //!
@@ -28,15 +27,12 @@ use std::fmt;
 use std::io::{self, Write};
 use std::path::Path;
 
-use quarry_core::primitives::{
-    ChainId, Decode, Encode, OutPoint, PubkeyHash, Transaction, Txid, sha256,
-};
+use quarry_core::primitives::{ChainId, OutPoint, PubkeyHash, Txid, sha256};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use super::io::{FileHash, WriteLock};
-use super::outgoing::Outgoing;
 use crate::wallet::descriptor::{Descriptor, KeyCache};
 use crate::wallet::error::WalletError;
 use crate::wallet::keychain::account::Account;
@@ -45,14 +41,8 @@ use crate::wallet::keychain::hd::{AccountKey, Branch, GAP_LIMIT, INDEX_END};
 
 /// The value of `format` in every version.
 const FORMAT: &str = "quarry-wallet";
-/// The newest supported format version.
+/// The format version that is written.
 pub(crate) const VERSION: u32 = 4;
-/// The version written if no version 4 field is in use.
-const THIRD_VERSION: u32 = 3;
-/// The version written if no later version's field is in use.
-const SECOND_VERSION: u32 = 2;
-/// The version written if no later version's field is in use.
-const FIRST_VERSION: u32 = 1;
 /// The version in the encryption's associated data. It is fixed, because all file versions encrypt
 /// the same data.
 const ENCRYPTION_VERSION: u32 = 1;
@@ -112,10 +102,6 @@ pub(crate) struct WalletFile {
     /// Labels of the wallet's own and external addresses.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) labels: BTreeMap<PubkeyHash, String>,
-    /// Outgoing transactions stored by older releases. The next write moves them to the
-    /// [journal](super::journal).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) outgoing: Vec<OutgoingRecord>,
     /// Coins excluded from automatic coin selection (persistent `lockunspent`).
     #[serde(default, skip_serializing_if = "Vec::is_empty", rename = "kept_back")]
     pub(crate) locked_coins: Vec<LockedCoinRecord>,
@@ -148,7 +134,7 @@ impl WalletFile {
     pub(crate) fn new(id: PubkeyHash, created: u64) -> Self {
         Self {
             format: FORMAT.to_owned(),
-            version: FIRST_VERSION,
+            version: VERSION,
             created,
             id,
             phrase: None,
@@ -157,7 +143,6 @@ impl WalletFile {
             watch_only: false,
             imports: Vec::new(),
             labels: BTreeMap::new(),
-            outgoing: Vec::new(),
             locked_coins: Vec::new(),
             checksum: String::new(),
         }
@@ -184,21 +169,17 @@ impl WalletFile {
 
     /// Updates the version and checksum, then atomically replaces the file that `lock` protects.
     pub(crate) fn save(&mut self, lock: &WriteLock) -> Result<FileHash, WalletError> {
-        self.complete();
+        self.version = VERSION;
+        self.put_checksum();
         lock.replace_with(|writer| self.write_to(writer))
     }
 
-    /// Returns the bytes that [`save`](Self::save) would write.
+    /// Returns the file's bytes, with a correct checksum.
     #[cfg(test)]
     pub(crate) fn render(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.for_each_chunk(|chunk| bytes.extend_from_slice(chunk));
         bytes
-    }
-
-    fn complete(&mut self) {
-        self.version = self.needed_version();
-        self.put_checksum();
     }
 
     fn put_checksum(&mut self) {
@@ -215,34 +196,18 @@ impl WalletFile {
         writer.write_all(b"\n")
     }
 
-    /// Passes the bytes that [`save`](Self::save) would write to a callback, in chunks.
+    /// Passes the bytes of the file, in its own version, to a callback, in chunks.
     fn for_each_chunk(&self, take: impl FnMut(&[u8])) {
         let mut whole = self.clone();
-        whole.complete();
+        whole.put_checksum();
         whole.write_to(CallbackWriter(take)).expect(ALWAYS_JSON);
     }
 
-    /// Returns whether [`save`](Self::save) would write exactly `bytes`.
+    /// Returns whether the file consists of exactly `bytes`.
     fn renders_as(&self, bytes: &[u8]) -> bool {
         let mut rest = Some(bytes);
         self.for_each_chunk(|chunk| rest = rest.and_then(|rest| rest.strip_prefix(chunk)));
         rest.is_some_and(<[u8]>::is_empty)
-    }
-
-    /// Returns the lowest format version that can represent the content.
-    fn needed_version(&self) -> u32 {
-        if self.imports.iter().any(|it| !it.cache.is_empty()) {
-            return VERSION;
-        }
-        let is_first = !self.watch_only
-            && self.imports.is_empty()
-            && self.labels.is_empty()
-            && self.outgoing.is_empty();
-        match (self.locked_coins.is_empty(), is_first) {
-            (true, true) => FIRST_VERSION,
-            (true, false) => SECOND_VERSION,
-            (false, _) => THIRD_VERSION,
-        }
     }
 
     /// Returns the creation time, in Unix seconds.
@@ -303,11 +268,6 @@ impl WalletFile {
                     "it mixes descriptors with and without private keys".to_owned(),
                 ));
             }
-        }
-        if file.outgoing.iter().any(|sent| sent.outgoing().is_none()) {
-            return Err(corrupt(
-                "an outgoing transaction cannot be decoded".to_owned(),
-            ));
         }
         let mut coin_types = HashSet::new();
         let mut hashes = HashSet::new();
@@ -405,7 +365,7 @@ fn check_version(bytes: &[u8], path: &Path) -> Result<(), WalletError> {
     if probe.format != FORMAT {
         return Err(corrupt("it is not a Quarry wallet file"));
     }
-    if !(u64::from(FIRST_VERSION)..=u64::from(VERSION)).contains(&probe.version) {
+    if !(1..=u64::from(VERSION)).contains(&probe.version) {
         return Err(WalletError::UnknownVersion {
             path: path.to_owned(),
             found: probe.version,
@@ -506,33 +466,6 @@ impl ImportRecord {
     }
 }
 
-/// The stored form of an outgoing transaction.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct OutgoingRecord {
-    /// The chain on which the transaction was sent.
-    pub(crate) chain: ChainId,
-    /// The signed transaction in hex.
-    pub(crate) tx: String,
-    /// Unix time in seconds.
-    pub(crate) time: u64,
-    /// Whether the transaction was abandoned, which releases its inputs.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub(crate) abandoned: bool,
-    /// The sender's comment.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) comment: String,
-    /// The sender's name for the recipient (`comment_to`).
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) to: String,
-    /// The transaction that this one replaces.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) replaces: Option<Txid>,
-    /// The transaction that replaced this one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) replaced_by: Option<Txid>,
-}
-
 /// A locked coin, which automatic coin selection skips.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -548,36 +481,6 @@ impl LockedCoinRecord {
             txid: self.txid,
             vout: self.vout,
         }
-    }
-}
-
-impl OutgoingRecord {
-    pub(crate) fn of(chain: ChainId, sent: &Outgoing) -> Self {
-        Self {
-            chain,
-            tx: hex::encode(sent.tx.to_bytes()),
-            time: sent.time,
-            abandoned: sent.abandoned,
-            comment: sent.comment.clone(),
-            to: sent.to.clone(),
-            replaces: sent.replaces,
-            replaced_by: sent.replaced_by,
-        }
-    }
-
-    /// Decodes the record. Returns `None` if the transaction is malformed.
-    pub(crate) fn outgoing(&self) -> Option<Outgoing> {
-        let tx = Transaction::from_bytes(&hex::decode(&self.tx).ok()?).ok()?;
-        Some(Outgoing {
-            txid: tx.txid(),
-            tx,
-            time: self.time,
-            abandoned: self.abandoned,
-            comment: self.comment.clone(),
-            to: self.to.clone(),
-            replaces: self.replaces,
-            replaced_by: self.replaced_by,
-        })
     }
 }
 

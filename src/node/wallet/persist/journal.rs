@@ -30,9 +30,8 @@ use quarry_core::util::log;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::format::OutgoingRecord;
 use super::io::{self, WriteLock};
-use super::outgoing::{Outgoing, OutgoingSet};
+use super::outgoing::{Outgoing, OutgoingRecord, OutgoingSet};
 use super::payment_ids::{PaymentId, PaymentIds};
 use crate::wallet::error::WalletError;
 use crate::wallet::keychain::hd::Branch;
@@ -64,24 +63,19 @@ pub(super) enum Entry {
     /// Removes an outgoing transaction that the mempool rejected.
     #[serde(rename = "refused")]
     Rejected { chain: ChainId, txid: Txid },
-    /// Reveals an address. Older releases wrote this entry as `change`, for change addresses only.
-    #[serde(rename = "issued", alias = "change")]
+    /// Reveals an address.
+    #[serde(rename = "issued")]
     Revealed(RevealedAddress),
 }
 
 /// An address revealed since the wallet file was last written.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct RevealedAddress {
-    #[serde(default = "change")]
     pub(crate) branch: Branch,
     pub(crate) coin_type: u32,
     pub(crate) index: u32,
     /// Unix time in seconds.
     pub(crate) created: u64,
-}
-
-const fn change() -> Branch {
-    Branch::Change
 }
 
 /// An open journal file and the state obtained by replaying it.
@@ -170,36 +164,26 @@ impl Journal {
         self.append(lock, vec![Entry::Revealed(revealed)])
     }
 
-    /// Loads an outgoing transaction that an older release stored in the wallet file, unless the
-    /// journal already has it.
-    pub(crate) fn load_legacy(&mut self, record: &OutgoingRecord) {
-        let sent = record.outgoing();
-        let sent = sent.filter(|sent| self.state.sent.get(&record.chain, &sent.txid).is_none());
-        if let Some(sent) = sent {
-            self.state.sent.insert(record.chain, sent);
-        }
-    }
-
-    /// Replays the lines appended by any process since the last call. Returns `true` if the file
-    /// was replaced or removed, so that the state was rebuilt from scratch.
+    /// Replays the lines appended by any process since the last call. If the file was replaced or
+    /// removed, rebuilds the state from scratch.
     ///
     /// # Errors
     /// Fails if the file is accessible to other users, and on I/O errors.
-    pub(crate) fn refresh(&mut self) -> Result<bool, WalletError> {
+    pub(crate) fn refresh(&mut self) -> Result<(), WalletError> {
         let on_disk = fs::symlink_metadata(&self.path).ok();
         let known = match &self.file {
             Some(file) => file.metadata().ok(),
             None => None,
         };
         let is_same = match (&known, &on_disk) {
-            (None, None) => return Ok(false),
+            (None, None) => return Ok(()),
             (Some(known), Some(on_disk)) => {
                 io::same_file(known, on_disk) && on_disk.len() >= self.read
             }
             (Some(_), None) | (None, Some(_)) => false,
         };
         match on_disk {
-            Some(on_disk) if is_same && on_disk.len() == self.read => return Ok(false),
+            Some(on_disk) if is_same && on_disk.len() == self.read => return Ok(()),
             Some(_) if is_same => {}
             Some(_) => {
                 let (file, seen) = io::open_checked(&self.path, OpenOptions::new().read(true))?;
@@ -208,8 +192,7 @@ impl Journal {
             }
             None => self.reset(None),
         }
-        self.replay()?;
-        Ok(!is_same)
+        self.replay()
     }
 
     fn reset(&mut self, file: Option<File>) {
@@ -441,7 +424,7 @@ impl Journal {
     }
 
     /// Atomically rewrites the journal from the in-memory state.
-    pub(crate) fn rewrite(&mut self, lock: &WriteLock) -> Result<(), WalletError> {
+    fn rewrite(&mut self, lock: &WriteLock) -> Result<(), WalletError> {
         let bytes = self.render();
         lock.replace_sibling(SUFFIX, &bytes)?;
         let (file, seen) = io::open_checked(&self.path, OpenOptions::new().read(true))?;

@@ -1,4 +1,4 @@
-//! The wallet's outgoing transactions in memory, as replayed from the journal.
+//! The wallet's outgoing transactions: in memory, and as the journal stores them.
 //!
 //! # Invariants
 //! A replaced transaction's `replaced_by` names its replacement for as long as the replacement is
@@ -6,7 +6,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use quarry_core::primitives::{ChainId, Transaction, Txid};
+use quarry_core::primitives::{ChainId, Decode, Encode, Transaction, Txid};
+use serde::{Deserialize, Serialize};
+
+use super::format::is_false;
 
 /// A transaction that the wallet sent, with its metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +46,63 @@ impl Outgoing {
             replaces: None,
             replaced_by: None,
         }
+    }
+}
+
+/// The stored form of an outgoing transaction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OutgoingRecord {
+    /// The chain on which the transaction was sent.
+    pub(crate) chain: ChainId,
+    /// The signed transaction in hex.
+    pub(crate) tx: String,
+    /// Unix time in seconds.
+    pub(crate) time: u64,
+    /// Whether the transaction was abandoned, which releases its inputs.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(crate) abandoned: bool,
+    /// The sender's comment.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) comment: String,
+    /// The sender's name for the recipient (`comment_to`).
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) to: String,
+    /// The transaction that this one replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) replaces: Option<Txid>,
+    /// The transaction that replaced this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) replaced_by: Option<Txid>,
+}
+
+impl OutgoingRecord {
+    pub(crate) fn of(chain: ChainId, sent: &Outgoing) -> Self {
+        Self {
+            chain,
+            tx: hex::encode(sent.tx.to_bytes()),
+            time: sent.time,
+            abandoned: sent.abandoned,
+            comment: sent.comment.clone(),
+            to: sent.to.clone(),
+            replaces: sent.replaces,
+            replaced_by: sent.replaced_by,
+        }
+    }
+
+    /// Decodes the record. Returns `None` if the transaction is malformed.
+    pub(crate) fn outgoing(&self) -> Option<Outgoing> {
+        let tx = Transaction::from_bytes(&hex::decode(&self.tx).ok()?).ok()?;
+        Some(Outgoing {
+            txid: tx.txid(),
+            tx,
+            time: self.time,
+            abandoned: self.abandoned,
+            comment: self.comment.clone(),
+            to: self.to.clone(),
+            replaces: self.replaces,
+            replaced_by: self.replaced_by,
+        })
     }
 }
 

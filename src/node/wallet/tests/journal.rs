@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use quarry_core::primitives::{Amount, ChainId, OutPoint, PubkeyHash, Txid};
 
-use super::super::persist::format::OutgoingRecord;
 use super::super::testing::transaction;
 use super::super::{Branch, Outgoing, PaymentId, Wallet, WalletError};
 use super::{COIN_TYPE, encrypted, plain};
@@ -384,27 +383,6 @@ fn world_readable_journal_is_rejected() {
     mode(0o644).expect("ours");
     let rejected = Wallet::open(wallet.path());
     assert!(matches!(rejected, Err(WalletError::WrongMode { path, .. }) if path == log));
-}
-
-#[test]
-fn legacy_outgoing_txs_migrate_to_journal() {
-    let (_dir, mut wallet) = plain();
-    let old = [sent(1), sent(2)];
-    let records = old.iter().map(|sent| OutgoingRecord::of(CHAIN, sent));
-    wallet.file.outgoing = records.collect();
-    let path = wallet.path().to_owned();
-    fs::write(&path, wallet.file.render()).expect("writable");
-
-    let mut wallet = Wallet::open(&path).expect("older files open");
-    assert!(wallet.outgoing(&CHAIN).eq(&old));
-    assert!(!journal_of(&wallet).exists(), "opening writes nothing");
-    wallet
-        .forget_outgoing(CHAIN, sent(1).txid)
-        .expect("the journal is writable");
-    record(&mut wallet, sent(3));
-    let again = Wallet::open(&path).expect("open");
-    assert_eq!(ids(&again), [sent(2).txid, sent(3).txid]);
-    assert!(again.file.outgoing.is_empty());
 }
 
 #[test]
