@@ -21,7 +21,7 @@ use quarry_core::primitives::{
     TxIn, TxOut,
 };
 use quarry_node::chain::system_clock;
-use quarry_node::events::{ChainEvent, Event, EventReader};
+use quarry_node::events::{ChainEvent, Event, EventReader, Published};
 use quarry_node::mempool::TxSource;
 use quarry_node::miner::{
     CpuShare, LatencyStats, MinerConfig, MinerHandle, Niceness, Payouts, StratumConfig,
@@ -235,7 +235,7 @@ fn watch_threads(miner: MinerHandle, sightings: Sightings) {
 
 async fn watch_tips(mut events: EventReader, sightings: Sightings) {
     loop {
-        let Ok((_, event)) = events.next().await else {
+        let Ok(Published { event, .. }) = events.next().await else {
             continue;
         };
         if let Event::Chain(ChainEvent::TipChanged { hash, .. }) = &*event

@@ -136,9 +136,9 @@ impl From<io::Error> for CliError {
 #[cfg(test)]
 mod tests {
     use quarry_node::chain::{ChainError, ReindexError, SubmitError};
-    use quarry_node::mempool::{MempoolError, RejectError};
+    use quarry_node::mempool::MempoolError;
     use quarry_node::miner::GenerateError;
-    use quarry_node::node::{MineError, OpenError, RebuildError, RevalidateError, StartError};
+    use quarry_node::node::{OpenError, RebuildError, RevalidateError, StartError};
     use quarry_node::rpc::{ClientError, RpcError, code};
     use quarry_node::storage::StorageError;
 
@@ -160,23 +160,21 @@ mod tests {
 
     #[test]
     fn database_errors_suggest_doctor_through_every_wrapper() {
-        let storage = || {
-            ChainError::Storage(StorageError::Damaged {
-                column: "coins",
-                key: String::new(),
-                reason: String::new(),
-            })
+        let corrupt = || StorageError::Damaged {
+            column: "coins",
+            key: String::new(),
+            reason: String::new(),
         };
-        let submit = GenerateError::Submit(SubmitError::Storage(String::new()));
+        let storage = || ChainError::Storage(corrupt());
         let rpc = RpcError::new(code::DATABASE_ERROR, "");
         let errors: [Box<dyn Error>; 8] = [
             StartError::Open(OpenError::Chain(storage())).into(),
             StartError::Open(OpenError::LostDatabase("db".into())).into(),
             RevalidateError::Chain(ChainError::Damaged(String::new())).into(),
             RebuildError::Target(ReindexError::Target(storage())).into(),
-            MineError::Mining(submit).into(),
-            MineError::Refused(RejectError::Storage(String::new())).into(),
-            MempoolError::Storage(String::new()).into(),
+            GenerateError::Submit(SubmitError::Storage(corrupt())).into(),
+            RebuildError::Source(ChainError::Damaged(String::new())).into(),
+            MempoolError::Storage(corrupt()).into(),
             ClientError::Rpc(rpc).into(),
         ];
         for error in errors {

@@ -359,7 +359,7 @@ impl Engine {
             && let Some(seen) = change.seen.take()
             && !self.shared.block_index().is_invalid(&seen.hash)
         {
-            self.shared.events.publish_block_seen(seen);
+            self.shared.events.publish(Event::BlockSeen(seen));
         }
         let Some((old_tip, lowest)) = change.unpublished.take() else {
             return Ok(());

@@ -39,7 +39,7 @@ pub enum SubmitError {
     Stopped,
     /// A local storage failure, unrelated to the block. The node must shut down.
     #[error("storage: {0}")]
-    Storage(String),
+    Storage(#[from] StorageError),
 }
 
 impl SubmitError {
@@ -84,18 +84,12 @@ impl From<RuleError> for SubmitError {
     }
 }
 
-impl From<StorageError> for SubmitError {
-    fn from(error: StorageError) -> Self {
-        Self::Storage(error.to_string())
-    }
-}
-
 /// An error opening the chain.
 #[derive(Debug, thiserror::Error)]
 pub enum ChainError {
     /// A storage error.
-    #[error(transparent)]
-    Storage(StorageError),
+    #[error("{0}")]
+    Storage(#[from] StorageError),
     /// The data directory belongs to another network.
     #[error("data directory {path} belongs to another network; differing fields (stored / requested):\n  {}\nuse another --datadir, or the --chain it was created with", .differences.join("\n  "))]
     OtherNetwork {
@@ -110,10 +104,4 @@ pub enum ChainError {
     /// A thread could not be spawned.
     #[error("cannot start a chain thread: {0}")]
     Thread(std::io::Error),
-}
-
-impl From<StorageError> for ChainError {
-    fn from(error: StorageError) -> Self {
-        Self::Storage(error)
-    }
 }

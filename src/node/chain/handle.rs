@@ -15,6 +15,7 @@ use super::reader::ChainReader;
 use super::signature_cache::SignatureCache;
 use super::state::SharedState;
 use crate::events::{EventLog, EventReader};
+use crate::storage::StorageError;
 
 pub(super) type Reply<T> = oneshot::Sender<Result<T, SubmitError>>;
 
@@ -44,7 +45,7 @@ pub struct ChainHandle {
     reader: ChainReader,
     shared: Arc<SharedState>,
     commands: mpsc::Sender<Command>,
-    failure: watch::Receiver<Option<String>>,
+    failure: watch::Receiver<Option<StorageError>>,
     clock: Clock,
 }
 
@@ -103,7 +104,7 @@ impl ChainHandle {
     pub(super) fn new(
         shared: Arc<SharedState>,
         commands: mpsc::Sender<Command>,
-        failure: watch::Receiver<Option<String>>,
+        failure: watch::Receiver<Option<StorageError>>,
         clock: Clock,
     ) -> Self {
         Self {
@@ -279,9 +280,9 @@ impl ChainHandle {
         &self.shared.signatures
     }
 
-    /// A watch channel that receives the error message if the chain thread fails. The node must
+    /// A watch channel that receives the error if the chain thread fails. The node must
     /// then shut down.
-    pub fn failure(&self) -> watch::Receiver<Option<String>> {
+    pub fn failure(&self) -> watch::Receiver<Option<StorageError>> {
         self.failure.clone()
     }
 

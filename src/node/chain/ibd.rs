@@ -126,14 +126,13 @@ impl Segment {
     }
 
     /// Sends each submitter the result of the segment's commit, and returns that result.
-    fn respond(self, written: Result<(), StorageError>) -> Result<(), SubmitError> {
-        let written = written.map_err(SubmitError::from);
+    fn respond(self, written: Result<(), StorageError>) -> Result<(), StorageError> {
         // A submitter waits for its first block first, so in this order it wakes only once.
         for staged in self.blocks.into_iter().rev() {
             let height = staged.record.height;
             let result = written.clone().map(|()| BlockAccepted::NewTip { height });
             // The submitter may have dropped its receiver.
-            let _ = staged.reply.send(result);
+            let _ = staged.reply.send(result.map_err(SubmitError::from));
         }
         written
     }
@@ -170,7 +169,7 @@ impl<'s> IbdPipeline<'s> {
         block: PreparedBlock,
         reply: Reply<BlockAccepted>,
         now: u64,
-    ) -> Result<Option<NotStaged>, SubmitError> {
+    ) -> Result<Option<NotStaged>, StorageError> {
         let (shared, mut block) = (self.shared, block.defer_sync());
         let block_index = shared.block_index();
         let Some((record, is_new)) = self.stageable_record(&block_index, &block, now) else {
@@ -200,9 +199,8 @@ impl<'s> IbdPipeline<'s> {
             Ok(effects) => effects,
             Err(ConnectError::Rule(..)) => return Ok(Some((block, reply))),
             Err(ConnectError::Storage(error)) => {
-                let failure = SubmitError::from(error);
-                let _ = reply.send(Err(failure.clone()));
-                return Err(failure);
+                let _ = reply.send(Err(error.clone().into()));
+                return Err(error);
             }
         };
         drop(block_index);
@@ -293,7 +291,7 @@ impl<'s> IbdPipeline<'s> {
     }
 
     /// Commits all staged blocks.
-    pub fn commit_all(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
+    pub fn commit_all(&mut self, engine: &mut Engine, now: u64) -> Result<(), StorageError> {
         while !self.is_empty() {
             self.advance(engine, now)?;
         }
@@ -303,7 +301,7 @@ impl<'s> IbdPipeline<'s> {
 
     /// Commits the full segment, and puts the open one in its place. If a script of the full segment
     /// fails, all staged blocks are resubmitted one at a time.
-    fn advance(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
+    fn advance(&mut self, engine: &mut Engine, now: u64) -> Result<(), StorageError> {
         let (shared, mut open) = (self.shared, std::mem::take(&mut self.open));
         let mut next = None;
         if let Some((mut full, encoded)) = self.full.take() {
@@ -391,7 +389,7 @@ fn resubmit_individually(
     engine: &mut Engine,
     blocks: Vec<Staged>,
     now: u64,
-) -> Result<(), SubmitError> {
+) -> Result<(), StorageError> {
     let shared = Arc::clone(engine.shared());
     // Their headers are in the block index but not on disk. Store them first, because a stored
     // header needs a stored parent.
@@ -407,7 +405,7 @@ fn resubmit_individually(
         let result = engine.accept_block(staged.block, now);
         let failure = result.clone().err();
         let _ = staged.reply.send(result);
-        if let Some(failure @ SubmitError::Storage(_)) = failure {
+        if let Some(SubmitError::Storage(failure)) = failure {
             return Err(failure);
         }
     }

@@ -67,4 +67,4 @@ pub use verify::{
     Audit, ColumnAudit, ColumnDigest, Inspection, Revalidation, inspect, stored_spec,
 };
 pub use view::Tip;
-pub use writer::{ChainOptions, ChainWriter, WriterFailure, open};
+pub use writer::{ChainOptions, ChainWriter, open};

@@ -50,15 +50,10 @@ impl Default for ChainOptions {
     }
 }
 
-/// The storage error that terminated the chain thread.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct WriterFailure(String);
-
 /// The join handle of the chain thread.
 #[must_use = "the chain thread must be joined, or its errors are lost"]
 pub struct ChainWriter {
-    thread: JoinHandle<Result<(), WriterFailure>>,
+    thread: JoinHandle<Result<(), StorageError>>,
 }
 
 impl ChainWriter {
@@ -69,7 +64,7 @@ impl ChainWriter {
     ///
     /// # Panics
     /// Rethrows the thread's panic.
-    pub fn join(self) -> Result<(), WriterFailure> {
+    pub fn join(self) -> Result<(), StorageError> {
         match self.thread.join() {
             Ok(result) => result,
             Err(panic) => std::panic::resume_unwind(panic),
@@ -127,8 +122,8 @@ fn run(
     mut engine: Engine,
     receiver: mpsc::Receiver<Command>,
     clock: &Clock,
-    failed: &watch::Sender<Option<String>>,
-) -> Result<(), WriterFailure> {
+    failed: &watch::Sender<Option<StorageError>>,
+) -> Result<(), StorageError> {
     lower_priority(BACKGROUND_NICENESS);
     let shared = Arc::clone(engine.shared());
     let mut ibd = IbdPipeline::new(&shared);
@@ -138,17 +133,10 @@ fn run(
         waker: Waker::from(Arc::new(Unpark(thread::current()))),
     };
     // The queue closes only after the failure is published.
-    if let Err(error) = process_commands(&mut engine, &mut ibd, &mut queue, clock) {
-        let failure = match error {
-            SubmitError::Storage(failure) => failure,
-            other => other.to_string(),
-        };
+    process_commands(&mut engine, &mut ibd, &mut queue, clock).inspect_err(|failure| {
         failed.send_replace(Some(failure.clone()));
-        return Err(WriterFailure(failure));
-    }
-    engine
-        .flush()
-        .map_err(|error| WriterFailure(error.to_string()))
+    })?;
+    engine.flush()
 }
 
 fn process_commands(
@@ -156,7 +144,7 @@ fn process_commands(
     ibd: &mut IbdPipeline<'_>,
     queue: &mut Queue,
     clock: &Clock,
-) -> Result<(), SubmitError> {
+) -> Result<(), StorageError> {
     loop {
         let is_idle = ibd.is_empty();
         let sync_after = engine.has_unsynced().then_some(SYNC_AFTER);
@@ -201,12 +189,12 @@ fn accept_block(
     block: PreparedBlock,
     reply: Reply<BlockAccepted>,
     now: u64,
-) -> Result<(), SubmitError> {
+) -> Result<(), StorageError> {
     let fsync = block.fsync;
     let accepted = engine.accept_block(block, now);
-    let mut sync = || engine.sync().map_err(SubmitError::from);
+    let mut sync = || engine.sync();
     match fsync {
-        Fsync::BeforeResponse => respond(reply, accepted.and_then(|it| sync().map(|()| it))),
+        Fsync::BeforeResponse => respond(reply, accepted.and_then(|it| Ok(sync().map(|()| it)?))),
         Fsync::AfterResponse => respond(reply, accepted).and_then(|()| sync()),
         Fsync::Deferred => respond(reply, accepted),
     }
@@ -257,9 +245,9 @@ impl Queue {
 }
 
 /// Sends a response, ignoring a dropped receiver. Fails if the result is a storage error.
-fn respond<T>(reply: Reply<T>, result: Result<T, SubmitError>) -> Result<(), SubmitError> {
+fn respond<T>(reply: Reply<T>, result: Result<T, SubmitError>) -> Result<(), StorageError> {
     let outcome = match &result {
-        Err(failure @ SubmitError::Storage(_)) => Err(failure.clone()),
+        Err(SubmitError::Storage(failure)) => Err(failure.clone()),
         _ => Ok(()),
     };
     let _ = reply.send(result);

@@ -24,6 +24,11 @@ pub enum Event {
     Mempool(MempoolEvent),
     /// A peer connected or disconnected.
     Peer(PeerEvent),
+    /// A new block was stored.
+    BlockSeen(BlockSeen),
+    /// What remains of a [`ChainEvent::Connected`] after the log has released its block. Only a
+    /// subscription that starts in the past can find one.
+    Released(BlockSummary),
 }
 
 /// A change of the active chain or the block index.
@@ -31,12 +36,10 @@ pub enum Event {
 pub enum ChainEvent {
     /// A block was connected to the active chain.
     Connected {
-        /// Hash of the block.
-        hash: BlockHash,
         /// Height of the block.
         height: u32,
-        /// The block.
-        block: Arc<Block>,
+        /// The block, with its hash and txids.
+        block: Arc<CheckedBlock>,
     },
     /// A block was disconnected from the active chain.
     Disconnected {
@@ -149,7 +152,7 @@ pub enum PeerEvent {
 
 /// A new block that the node has stored, on the active chain or on a side branch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BlockSeen {
+pub struct BlockSeen {
     pub(crate) hash: BlockHash,
     pub(crate) parent: BlockHash,
     pub(crate) height: u32,
@@ -161,7 +164,7 @@ pub(crate) struct BlockSeen {
 
 /// What `/events` says about a connected block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BlockSummary {
+pub struct BlockSummary {
     pub(crate) hash: BlockHash,
     pub(crate) height: u32,
     pub(crate) transactions: usize,
@@ -170,32 +173,25 @@ pub(crate) struct BlockSummary {
 }
 
 impl BlockSummary {
-    pub(crate) const fn new(hash: BlockHash, height: u32, block: &Block) -> Self {
+    pub(crate) fn new(height: u32, block: &CheckedBlock) -> Self {
         Self {
-            hash,
+            hash: block.hash(),
             height,
-            transactions: block.transactions.len(),
-            time: block.header.time,
+            transactions: block.txids().len(),
+            time: block.block().header.time,
         }
     }
 }
 
-/// An entry of the log. [`Event`] is a public enum and cannot gain variants, so
-/// [`EventReader::next`] returns no other entries.
+/// An event with its position in the log.
 #[derive(Debug, Clone)]
-pub(crate) enum Entry {
-    /// An event and the system time at which it was published.
-    Event(Arc<Event>, SystemTime),
-    BlockSeen(Arc<BlockSeen>),
-    /// A [`ChainEvent::Connected`] without its block. Only a subscription that starts in the past
-    /// can find one, and [`EventReader::next`] reports it as missed.
-    Released(Arc<BlockSummary>, SystemTime),
-}
-
-impl From<Event> for Entry {
-    fn from(event: Event) -> Self {
-        Self::Event(Arc::new(event), SystemTime::now())
-    }
+pub struct Published {
+    /// The sequence number.
+    pub(crate) number: u64,
+    /// The system time of the publication.
+    pub(crate) time: SystemTime,
+    /// The event, which all subscribers share.
+    pub event: Arc<Event>,
 }
 
 /// The subscriber fell behind and events were dropped. The next read resumes at the oldest retained
@@ -235,7 +231,7 @@ impl EventLog {
     /// Appends an event and wakes the subscribers.
     pub fn publish(&self, event: Event) {
         let is_new_tip = matches!(event, Event::Chain(ChainEvent::TipChanged { .. }));
-        self.append(|ring| ring.push(event.into()));
+        self.append(|ring| ring.push(event));
         if is_new_tip {
             self.tip_changes.send_replace(());
         }
@@ -247,11 +243,6 @@ impl EventLog {
         self.tip_changes.subscribe()
     }
 
-    /// Announces a stored block and wakes the subscribers.
-    pub(crate) fn publish_block_seen(&self, seen: BlockSeen) {
-        self.append(|ring| ring.push(Entry::BlockSeen(Arc::new(seen))));
-    }
-
     /// Announces that each block was connected at its height, and wakes the subscribers once. A
     /// block that was stored in the same step comes with its [`BlockSeen`].
     pub(crate) fn publish_connected(
@@ -261,18 +252,12 @@ impl EventLog {
         self.append(|ring| {
             for (seen, height, block) in blocks {
                 if let Some(seen) = seen {
-                    ring.push(Entry::BlockSeen(Arc::new(seen)));
+                    ring.push(Event::BlockSeen(seen));
                 }
-                ring.push_connected(height, block);
+                let block = Arc::new(block);
+                ring.push(Event::Chain(ChainEvent::Connected { height, block }));
             }
         });
-    }
-
-    /// Returns the `block` of the [`ChainEvent::Connected`] with this sequence number, with its
-    /// txids. They are computed again only if the log has just released the block.
-    pub(crate) fn connected_block(&self, number: u64, block: &Arc<Block>) -> Arc<CheckedBlock> {
-        let retained = self.ring().connected_block(number);
-        retained.unwrap_or_else(|| Arc::new(CheckedBlock::trusted(Arc::clone(block), block.hash())))
     }
 
     fn append(&self, push: impl FnOnce(&mut Ring)) {
@@ -292,7 +277,7 @@ impl EventLog {
         self.append(|ring| {
             let has_read_all = own.position() == ring.next;
             for event in events {
-                ring.push(event.into());
+                ring.push(event);
             }
             if has_read_all {
                 own.next.store(ring.next, Ordering::Relaxed);
@@ -329,39 +314,30 @@ pub struct EventReader {
 }
 
 impl EventReader {
-    /// Waits for the next event and returns it with its sequence number.
+    /// Waits for the next event.
     ///
     /// # Errors
     /// [`Lagged`] if the next event was already dropped. The following call resumes after the gap.
-    pub async fn next(&mut self) -> Result<(u64, Arc<Event>), Lagged> {
+    pub async fn next(&mut self) -> Result<Published, Lagged> {
         loop {
-            if let Some(event) = only_event(self.next_entry().await) {
-                return event;
-            }
-        }
-    }
-
-    /// Returns the next event and its sequence number, if it has been published.
-    pub fn try_next(&mut self) -> Option<Result<(u64, Arc<Event>), Lagged>> {
-        std::iter::from_fn(|| self.try_next_entry()).find_map(only_event)
-    }
-
-    /// The sequence number of the next entry that this reader returns.
-    pub(crate) fn position(&self) -> u64 {
-        self.next.load(Ordering::Relaxed)
-    }
-
-    /// Like [`Self::next`], for entries of every kind.
-    pub(crate) async fn next_entry(&mut self) -> Result<(u64, Entry), Lagged> {
-        loop {
-            if let Some(found) = self.try_next_entry() {
+            if let Some(found) = self.try_next() {
                 return found;
             }
             self.readable().await;
         }
     }
 
-    /// Waits until there is an entry to read.
+    /// Returns the next event, if it has been published.
+    pub fn try_next(&mut self) -> Option<Result<Published, Lagged>> {
+        self.log.ring().read(&self.next)
+    }
+
+    /// The sequence number of the next event that this reader returns.
+    pub(crate) fn position(&self) -> u64 {
+        self.next.load(Ordering::Relaxed)
+    }
+
+    /// Waits until there is an event to read.
     pub(crate) async fn readable(&mut self) {
         // Mark before checking, so that an event published in between still wakes the wait below.
         self.wake.mark_unchanged();
@@ -369,21 +345,6 @@ impl EventReader {
             // `self.log` keeps the channel open.
             let _ = self.wake.changed().await;
         }
-    }
-
-    /// Like [`Self::try_next`], for entries of every kind.
-    pub(crate) fn try_next_entry(&mut self) -> Option<Result<(u64, Entry), Lagged>> {
-        self.log.ring().read(&self.next)
-    }
-}
-
-/// What a reader of public events gets for an entry, if anything.
-fn only_event(entry: Result<(u64, Entry), Lagged>) -> Option<Result<(u64, Arc<Event>), Lagged>> {
-    match entry {
-        Ok((number, Entry::Event(event, _))) => Some(Ok((number, event))),
-        Ok((_, Entry::BlockSeen(_))) => None,
-        Ok((_, Entry::Released(..))) => Some(Err(Lagged { missed: 1 })),
-        Err(lagged) => Some(Err(lagged)),
     }
 }
 
@@ -429,12 +390,11 @@ mod tests {
             }],
             lock_time: 0,
         });
-        let block = Arc::new(block);
+        let block = Arc::new(CheckedBlock::trusted(Arc::new(block), BlockHash::ZERO));
         let log = EventLog::default();
         let retained_after_three_blocks = || {
             for height in 0..3 {
                 log.publish(Event::Chain(ChainEvent::Connected {
-                    hash: BlockHash::ZERO,
                     height,
                     block: Arc::clone(&block),
                 }));
@@ -450,15 +410,15 @@ mod tests {
         assert_eq!(retained_after_three_blocks(), 6);
         assert!((0..6).all(|_| fast.try_next().unwrap().is_ok()));
 
-        let mut resumed = log.subscribe_from(1);
-        let Some(Ok((1, Entry::Released(summary, _)))) = resumed.try_next_entry() else {
-            panic!("a resumed stream must have no gap");
+        let resumed = log.subscribe_from(1).try_next().unwrap();
+        let resumed = resumed.expect("a resumed stream has no gap");
+        let Event::Released(summary) = *resumed.event else {
+            panic!("{resumed:?}");
         };
-        assert_eq!((summary.height, summary.transactions), (1, 1));
-        assert!(matches!(
-            resumed.try_next(),
-            Some(Err(Lagged { missed: 1 }))
-        ));
+        assert_eq!(
+            (resumed.number, summary.height, summary.transactions),
+            (1, 1, 1)
+        );
     }
 
     #[test]
@@ -472,7 +432,10 @@ mod tests {
                 reason: RemovalReason::Confirmed,
             }));
         }
-        assert!(matches!(reader.try_next(), Some(Ok((0, _)))));
+        assert!(matches!(
+            reader.try_next(),
+            Some(Ok(Published { number: 0, .. }))
+        ));
     }
 
     #[test]
@@ -484,10 +447,13 @@ mod tests {
             log.publish(event(height));
         }
         assert!(matches!(slow.try_next(), Some(Err(Lagged { missed: 10 }))));
-        assert!(matches!(slow.try_next(), Some(Ok((10, _)))));
+        assert!(matches!(
+            slow.try_next(),
+            Some(Ok(Published { number: 10, .. }))
+        ));
         let mut resumed = log.subscribe_from(u64::from(total) - 1);
         assert!(
-            matches!(resumed.try_next(), Some(Ok((number, _))) if number == u64::from(total) - 1)
+            matches!(resumed.try_next(), Some(Ok(Published { number, .. })) if number == u64::from(total) - 1)
         );
         assert!(resumed.try_next().is_none());
         assert!(log.subscribe_from(u64::MAX).try_next().is_none());

@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::SystemTime;
 
-use quarry_core::consensus::CheckedBlock;
 use quarry_core::primitives::Encode;
 use quarry_core::util::caches;
 
-use super::{BlockSummary, ChainEvent, Entry, Event, Lagged, MempoolEvent};
+use super::{BlockSummary, ChainEvent, Event, Lagged, MempoolEvent, Published};
 
 /// Maximum number of retained events. A subscriber that lags further misses events.
 pub(super) const MAX_EVENTS: usize = 8_192;
@@ -24,11 +24,10 @@ const MAX_BYTES: usize = 32 << 20;
 pub(super) const RELEASE_BYTES: usize = 1 << 20;
 
 struct Retained {
-    entry: Entry,
-    /// The block of a [`ChainEvent::Connected`] with its txids, which that public type cannot hold.
-    block: Option<Arc<CheckedBlock>>,
+    event: Arc<Event>,
+    time: SystemTime,
     bytes: usize,
-    /// Cost towards the count limit: 1 for a mempool removal or an [`Entry::BlockSeen`], and
+    /// Cost towards the count limit: 1 for a mempool removal or an [`Event::BlockSeen`], and
     /// `REMOVALS_PER_EVENT` otherwise.
     cost: usize,
 }
@@ -59,8 +58,8 @@ impl Ring {
         cursor
     }
 
-    /// Returns the entry at `cursor` with its sequence number, and moves the cursor past it.
-    pub(super) fn read(&self, cursor: &AtomicU64) -> Option<Result<(u64, Entry), Lagged>> {
+    /// Returns the event at `cursor`, and moves the cursor past it.
+    pub(super) fn read(&self, cursor: &AtomicU64) -> Option<Result<Published, Lagged>> {
         let (first, number) = (self.first(), cursor.load(Ordering::Relaxed));
         if number < first {
             cursor.store(first, Ordering::Relaxed);
@@ -69,42 +68,25 @@ impl Ring {
         }
         let retained = self.retained.get(usize::try_from(number - first).ok()?)?;
         cursor.store(number + 1, Ordering::Relaxed);
-        Some(Ok((number, retained.entry.clone())))
+        Some(Ok(Published {
+            number,
+            time: retained.time,
+            event: Arc::clone(&retained.event),
+        }))
     }
 
-    pub(super) fn connected_block(&self, number: u64) -> Option<Arc<CheckedBlock>> {
-        let index = usize::try_from(number.checked_sub(self.first())?).ok()?;
-        self.retained.get(index)?.block.clone()
-    }
-
-    pub(super) fn push_connected(&mut self, height: u32, block: CheckedBlock) {
-        let connected = Event::Chain(ChainEvent::Connected {
-            hash: block.hash(),
-            height,
-            block: Arc::clone(block.block()),
-        });
-        self.retain(connected.into(), Some(Arc::new(block)));
-    }
-
-    pub(super) fn push(&mut self, entry: Entry) {
-        self.retain(entry, None);
-    }
-
-    fn retain(&mut self, entry: Entry, block: Option<Arc<CheckedBlock>>) {
-        let (bytes, cost) = match &entry {
-            Entry::Event(event, _) => match &**event {
-                Event::Mempool(MempoolEvent::Removed { .. }) => (0, 1),
-                event => (payload_size(event), REMOVALS_PER_EVENT),
-            },
-            Entry::BlockSeen(_) | Entry::Released(..) => (0, 1),
+    pub(super) fn push(&mut self, event: Event) {
+        let (bytes, cost) = match &event {
+            Event::Mempool(MempoolEvent::Removed { .. }) | Event::BlockSeen(_) => (0, 1),
+            event => (payload_size(event), REMOVALS_PER_EVENT),
         };
         self.bytes += bytes;
         if bytes > 0 && self.bytes > RELEASE_BYTES {
             self.release_blocks();
         }
         self.retained.push_back(Retained {
-            entry,
-            block,
+            event: Arc::new(event),
+            time: SystemTime::now(),
             bytes,
             cost,
         });
@@ -140,16 +122,8 @@ impl Ring {
         while self.bytes > RELEASE_BYTES && self.released < unread {
             let retained = &mut self.retained[(self.released - first) as usize];
             self.released += 1;
-            if let Entry::Event(event, time) = &retained.entry
-                && let Event::Chain(ChainEvent::Connected {
-                    hash,
-                    height,
-                    block,
-                }) = &**event
-            {
-                let summary = BlockSummary::new(*hash, *height, block);
-                retained.entry = Entry::Released(Arc::new(summary), *time);
-                retained.block = None;
+            if let Event::Chain(ChainEvent::Connected { height, block }) = &*retained.event {
+                retained.event = Arc::new(Event::Released(BlockSummary::new(*height, block)));
                 self.bytes -= std::mem::take(&mut retained.bytes);
             }
         }
@@ -159,10 +133,9 @@ impl Ring {
 /// Serialized size of the block or transaction that an event holds.
 fn payload_size(event: &Event) -> usize {
     match event {
-        Event::Chain(
-            ChainEvent::Connected { block, .. } | ChainEvent::Disconnected { block, .. },
-        ) => block.encoded_len(),
+        Event::Chain(ChainEvent::Connected { block, .. }) => block.encoded_len(),
+        Event::Chain(ChainEvent::Disconnected { block, .. }) => block.encoded_len(),
         Event::Mempool(MempoolEvent::Added { tx, .. }) => tx.encoded_len(),
-        Event::Chain(_) | Event::Mempool(_) | Event::Peer(_) => 0,
+        _ => 0,
     }
 }

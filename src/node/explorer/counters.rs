@@ -64,7 +64,7 @@ pub(super) async fn count(
             () = cancel.cancelled() => return,
             event = events.next() => event,
         };
-        let (counter, by) = match event.as_ref().map(|(_, event)| &**event) {
+        let (counter, by) = match event.as_ref().map(|it| &*it.event) {
             Ok(Event::Chain(ChainEvent::Reorg {
                 fork,
                 fork_height,
@@ -86,7 +86,7 @@ pub(super) async fn count(
             }
             Ok(Event::Chain(ChainEvent::Connected { .. })) => (&counters.connected, 1),
             Ok(Event::Chain(ChainEvent::Rejected { .. })) => (&counters.rejected, 1),
-            Ok(Event::Chain(_) | Event::Mempool(_) | Event::Peer(_)) => continue,
+            Ok(_) => continue,
             Err(lagged) => (&counters.missed, lagged.missed),
         };
         counter.fetch_add(by, Ordering::Relaxed);

@@ -6,7 +6,7 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 
 use crate::http;
-use crate::network::{Diagnosis, NetworkHandle};
+use crate::network::Diagnosis;
 
 use super::site::Site;
 
@@ -28,20 +28,19 @@ pub(super) async fn ready(State(site): State<Arc<Site>>, request: Request) -> (S
 /// or `None` if it is ready. Only a viewer that `is_local` gets details with paths or addresses.
 pub(super) fn why_not_ready(site: &Site, is_local: bool) -> Option<String> {
     if let Some(failure) = &*site.context.chain.failure().borrow() {
-        let detail = if is_local { failure } else { "see the log" };
+        let detail = if is_local {
+            &failure.to_string()
+        } else {
+            "see the log"
+        };
         return Some(format!("the chain has failed: {detail}"));
     }
-    let status = site.network()?;
-    let diagnosis = site.config.network.as_ref().map(NetworkHandle::diagnosis);
-    let mut diagnosis = diagnosis.unwrap_or_default();
+    let network = site.context.network.as_ref()?;
+    let (peers, mut diagnosis) = (network.status().borrow().peers, network.diagnosis());
     diagnosis.alone.take_if(|_| !is_local);
-    if let Some(reason) = peer_problem(&diagnosis, site.config.expects_peers && status.peers == 0) {
+    if let Some(reason) = peer_problem(&diagnosis, site.config.expects_peers && peers == 0) {
         return Some(reason);
     }
-    // A user of the library gives the explorer only the status.
-    let Some(network) = &site.config.network else {
-        return status.sync.is_behind().then(|| "syncing".to_owned());
-    };
     let progress = network.sync_progress(site.reader());
     progress.is_behind().then(|| progress.to_string())
 }

@@ -121,7 +121,7 @@ impl MempoolLog {
 impl State {
     fn apply_events(&mut self) {
         while let Some(event) = self.unread.try_next() {
-            match event.as_ref().map(|(number, event)| (number, &**event)) {
+            match event.as_ref().map(|it| (&it.number, &*it.event)) {
                 Ok((number, Event::Mempool(MempoolEvent::Added { tx, txid, fee, .. }))) => {
                     self.recent.retain(|recent| recent.txid != *txid);
                     self.recent.truncate(MAX_RECENT - 1);

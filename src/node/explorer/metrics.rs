@@ -84,16 +84,15 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
             mempool.usage,
         );
     }
-    if let Some(network) = site.network() {
-        page.gauge("quarry_network_peers", "Connected peers.", network.peers);
+    if let Some(network) = &site.context.network {
+        let status = network.status().borrow().clone();
+        page.gauge("quarry_network_peers", "Connected peers.", status.peers);
         page.gauge(
             "quarry_network_peers_inbound",
             "Connected inbound peers.",
-            network.inbound,
+            status.inbound,
         );
-        network_metrics(&mut page, &network);
-    }
-    if let Some(network) = &site.config.network {
+        network_metrics(&mut page, &status);
         page.counter(
             "quarry_network_poll_discoveries_total",
             "Times since startup that only the periodic status poll revealed a peer's better \

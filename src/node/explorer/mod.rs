@@ -1,7 +1,7 @@
 //! The block explorer: web pages, the Esplora API, metrics, health checks and an event stream,
 //! served on a dedicated port.
 //!
-//! `application` returns the routes, which a node serves. Users of the library call [`serve`]. Only
+//! `application` returns the routes, which a node serves. Only
 //! the API's broadcast and faucet endpoints modify the node.
 //!
 //! | Module | Purpose |

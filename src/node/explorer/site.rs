@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use quarry_core::primitives::{BlockHash, PubkeyHash};
 use quarry_core::util::format::tail;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::access::{BroadcastPolicy, CorsOrigin};
@@ -33,9 +33,6 @@ pub(crate) struct Config {
     pub(crate) index_dir: Option<PathBuf>,
     /// The name that the pages show for this node.
     pub(crate) node_name: Option<String>,
-    pub(crate) peer_id: Option<String>,
-    /// Lets `/ready` say why the node is behind or alone.
-    pub(crate) network: Option<NetworkHandle>,
     /// The origins whose pages may use the Esplora API.
     pub(crate) cors_origins: Vec<CorsOrigin>,
     pub(crate) broadcast: BroadcastPolicy,
@@ -56,8 +53,8 @@ pub struct ExplorerContext {
     pub miner: Option<MinerHandle>,
     /// The Stratum server, if running.
     pub stratum: Option<StratumHandle>,
-    /// The P2P network status, if networking is running.
-    pub network: Option<watch::Receiver<NetworkStatus>>,
+    /// The P2P network, if networking is running.
+    pub network: Option<NetworkHandle>,
     /// When the node started.
     pub started: Instant,
 }
@@ -87,19 +84,23 @@ impl Site {
 
     /// Returns the name of this node: the configured one, or else the end of its peer ID.
     pub(super) fn node_name(&self) -> String {
-        match (&self.config.node_name, &self.config.peer_id) {
+        match (&self.config.node_name, self.peer_id()) {
             (Some(name), _) => name.clone(),
             (None, Some(peer_id)) => format!("node …{}", tail(peer_id)),
             (None, None) => "node".to_owned(),
         }
     }
 
-    /// Returns the current P2P network status.
-    pub(super) fn network(&self) -> Option<NetworkStatus> {
+    pub(super) fn peer_id(&self) -> Option<&str> {
         self.context
             .network
             .as_ref()
-            .map(|status| status.borrow().clone())
+            .map(NetworkHandle::local_peer_id)
+    }
+
+    /// Returns the current P2P network status.
+    pub(super) fn network(&self) -> Option<NetworkStatus> {
+        Some(self.context.network.as_ref()?.status().borrow().clone())
     }
 
     /// Acquires a permit and runs `work` on a blocking thread, for disk reads and blocking mempool

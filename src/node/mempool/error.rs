@@ -1,5 +1,6 @@
 //! Reject reasons for transactions, and fatal errors of the mempool thread.
 
+use crate::storage::StorageError;
 use quarry_core::consensus::RuleError;
 use quarry_core::primitives::{Amount, OutPoint, Txid};
 
@@ -193,9 +194,6 @@ pub enum RejectError {
     /// The mempool thread has stopped because the node is shutting down.
     #[error("the node is stopping")]
     Stopped,
-    /// A local failure: the UTXO set could not be read.
-    #[error("cannot read the database: {0}")]
-    Storage(String),
 }
 
 /// The broad category of a [`RejectError`].
@@ -215,8 +213,6 @@ pub enum RejectClass {
     NotNow,
     /// The mempool thread has stopped.
     Stopped,
-    /// The database could not be read.
-    Storage,
 }
 
 impl RejectError {
@@ -248,7 +244,6 @@ impl RejectError {
             | Self::TooManyDescendants { .. }
             | Self::PackageTooLarge { .. } => "too-long-mempool-chain",
             Self::Stopped => "stopped",
-            Self::Storage(_) => "storage",
         }
     }
 
@@ -281,7 +276,6 @@ impl RejectError {
             | Self::TooManyDescendants { .. }
             | Self::PackageTooLarge { .. } => RejectClass::NotNow,
             Self::Stopped => RejectClass::Stopped,
-            Self::Storage(_) => RejectClass::Storage,
         }
     }
 
@@ -354,5 +348,5 @@ impl From<RuleError> for RejectError {
 pub enum MempoolError {
     /// The UTXO set could not be read.
     #[error("the mempool cannot read the database: {0}")]
-    Storage(String),
+    Storage(#[from] StorageError),
 }

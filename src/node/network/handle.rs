@@ -97,6 +97,25 @@ pub struct NetworkHandle {
 }
 
 impl NetworkHandle {
+    /// The handle of a stopped network that has this status.
+    #[cfg(test)]
+    pub(crate) fn showing(status: watch::Receiver<NetworkStatus>) -> Self {
+        Self {
+            commands: mpsc::channel(1).0,
+            status,
+            diagnosis: watch::channel(Diagnosis::default()).1,
+            peer_chains: watch::channel(PeerChains::default()).1,
+            minimum_work: Work::default(),
+            local_peer_id: String::new(),
+            chain_id: ChainId::ZERO,
+            listen: Arc::default(),
+            bandwidth: Bandwidth::default(),
+            allowed: watch::channel(None).1,
+            shaper: Shaper::new(false),
+            counters: Arc::default(),
+        }
+    }
+
     /// Sends a command and awaits the reply. Returns `None` if the task has ended.
     async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
         let (reply, answer) = oneshot::channel();

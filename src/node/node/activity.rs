@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::event_logger::Notice;
 use crate::chain::ChainHandle;
-use crate::events::{ChainEvent, Entry, Event, EventReader};
+use crate::events::{ChainEvent, Event, EventReader};
 use crate::network::NetworkHandle;
 use crate::wallet_service::WalletService;
 use crate::wallet_service::fate::PaymentEvent;
@@ -102,12 +102,7 @@ impl ActivityWatch {
         loop {
             // The channel stays open while `self` exists, so an error means skipped reorgs.
             if let Ok(notice) = stop.run_until_cancelled(self.notices.recv()).await? {
-                let Notice::Reorg {
-                    fork_height,
-                    old_tip,
-                    ..
-                } = notice;
-                return block_in_place(|| self.reorg(fork_height, old_tip, stop));
+                return block_in_place(|| self.reorg(notice.fork_height, notice.old_tip, stop));
             }
         }
     }
@@ -173,35 +168,32 @@ impl ActivityWatch {
         let mut mined: HashSet<_> = self.mined.into_iter().collect();
         let mut events: Vec<Arc<Event>> = Vec::new();
         while reader.position() < end
-            && let Some(entry) = reader.try_next_entry()
+            && let Some(published) = reader.try_next()
         {
-            match entry {
-                Ok((_, Entry::Event(event, _))) => events.push(event),
-                Ok((_, Entry::BlockSeen(seen))) if seen.mined => {
-                    mined.insert(*self.mined.insert(seen.hash));
-                }
-                Ok((_, Entry::BlockSeen(_))) => {}
-                Ok((_, Entry::Released(..))) | Err(_) => found.push(Activity::Skipped),
+            match published.map(|it| it.event) {
+                Ok(event) => match *event {
+                    Event::BlockSeen(seen) if seen.mined => {
+                        mined.insert(*self.mined.insert(seen.hash));
+                    }
+                    _ => events.push(event),
+                },
+                Err(_) => found.push(Activity::Skipped),
             }
         }
         // One call for all events, because each call locks the wallets.
         let blocks = events.iter().filter_map(|event| match &**event {
-            Event::Chain(ChainEvent::Connected { block, .. }) => Some(&**block),
+            Event::Chain(ChainEvent::Connected { block, .. }) => Some(&**block.block()),
             _ => None,
         });
         let owned = self.owned(blocks);
         for event in &events {
             match &**event {
-                Event::Chain(ChainEvent::Connected {
-                    hash,
-                    height,
-                    block,
-                }) => {
-                    self.lost.remove(hash);
+                Event::Chain(ChainEvent::Connected { height, block }) => {
+                    self.lost.remove(&block.hash());
                     found.push(Activity::Block {
                         height: *height,
-                        is_mined_here: mined.contains(hash),
-                        reward: reward(block, &owned),
+                        is_mined_here: mined.contains(&block.hash()),
+                        reward: reward(block.block(), &owned),
                     });
                 }
                 Event::Chain(ChainEvent::Reorg {
@@ -214,7 +206,7 @@ impl ActivityWatch {
                             .map(Activity::Reorg),
                     );
                 }
-                Event::Chain(_) | Event::Mempool(_) | Event::Peer(_) => {}
+                _ => {}
             }
         }
         found.extend(payments);

@@ -9,7 +9,7 @@ use quarry_core::util::{LogLimiter, TokenBucket, log};
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
-use crate::events::{ChainEvent, Entry, Event, EventReader, MempoolEvent, PeerEvent};
+use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, PeerEvent};
 
 /// Capacity of the notice channel. A slower receiver loses the oldest notices.
 pub(super) const NOTICE_CAPACITY: usize = 64;
@@ -22,22 +22,12 @@ const LINES_PER_HOUR: u32 = 600;
 /// returns. A download or a deep reorg has more, and logs its progress or result instead.
 const BLOCK_LINES: (u64, Duration) = (1_000, Duration::from_secs(100));
 
-/// An event that the terminal UI displays immediately.
-#[derive(Debug, Clone)]
-pub enum Notice {
-    /// The active chain switched to another branch.
-    Reorg {
-        /// Height of the last common block.
-        fork_height: u32,
-        /// The tip before the reorg.
-        old_tip: BlockHash,
-        /// The tip after the reorg.
-        new_tip: BlockHash,
-        /// Number of blocks disconnected.
-        disconnected: u32,
-        /// Number of blocks connected.
-        connected: u32,
-    },
+/// Tells the terminal UI of a reorg, without a subscription that would keep blocks in memory.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Notice {
+    /// Height of the last common block.
+    pub(super) fork_height: u32,
+    pub(super) old_tip: BlockHash,
 }
 
 /// Logs events until `cancel` is cancelled.
@@ -50,22 +40,19 @@ pub(super) async fn report(
     let mut budgets = Budgets::new();
     let mut last_mined = None;
     loop {
-        let entry = tokio::select! {
+        let published = tokio::select! {
             () = cancel.cancelled() => return Ok(()),
-            entry = events.next_entry() => entry,
+            published = events.next() => published,
         };
-        match entry {
-            Ok((_, Entry::BlockSeen(seen))) if seen.mined => last_mined = Some(seen.hash),
-            Ok((_, Entry::BlockSeen(_))) => {}
-            Ok((_, Entry::Event(event, _))) => {
+        match published.as_ref().map(|it| &*it.event) {
+            Ok(Event::BlockSeen(seen)) if seen.mined => last_mined = Some(seen.hash),
+            Ok(event) => {
                 let now = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
-                if budgets.allow(&event, now) {
-                    log_event(&event, last_mined, &notices);
+                if budgets.allow(event, now) {
+                    log_event(event, last_mined, &notices);
                 }
             }
-            Ok((_, Entry::Released(..))) | Err(_) => {
-                log::debug!("the event logger lagged and skipped events");
-            }
+            Err(_) => log::debug!("the event logger lagged and skipped events"),
         }
     }
 }
@@ -93,7 +80,7 @@ impl Budgets {
             Event::Chain(ChainEvent::Connected { .. } | ChainEvent::Disconnected { .. }) => {
                 self.blocks.try_acquire(Duration::from_millis(now), 1)
             }
-            Event::Chain(_) | Event::Mempool(_) => true,
+            _ => true,
         }
     }
 }
@@ -119,6 +106,7 @@ fn log_event(event: &Event, last_mined: Option<BlockHash>, notices: &broadcast::
         Event::Peer(PeerEvent::Disconnected { peer, reason }) => {
             log::info!(peer, reason, "peer disconnected");
         }
+        Event::BlockSeen(_) | Event::Released(_) => {}
     }
 }
 
@@ -128,13 +116,9 @@ fn log_chain_event(
     notices: &broadcast::Sender<Notice>,
 ) {
     match event {
-        ChainEvent::Connected {
-            hash,
-            height,
-            block,
-        } => {
-            let transactions = block.transactions.len();
-            let mined = (last_mined == Some(*hash)).then_some(true);
+        ChainEvent::Connected { height, block } => {
+            let (hash, transactions) = (block.hash(), block.txids().len());
+            let mined = (last_mined == Some(hash)).then_some(true);
             log::info!(height, %hash, transactions, mined, "block connected");
         }
         ChainEvent::Disconnected { hash, height, .. } => {
@@ -150,12 +134,9 @@ fn log_chain_event(
         } => {
             tracing::warn!(target: "reorg", fork_height, %old_tip, %new_tip, disconnected, connected, "REORG");
             // Sending fails if no terminal UI has subscribed, which is fine.
-            let _ = notices.send(Notice::Reorg {
+            let _ = notices.send(Notice {
                 fork_height: *fork_height,
                 old_tip: *old_tip,
-                new_tip: *new_tip,
-                disconnected: *disconnected,
-                connected: *connected,
             });
         }
         ChainEvent::TipChanged { hash, height } => log::debug!(height, %hash, "tip changed"),
@@ -166,6 +147,8 @@ fn log_chain_event(
 
 #[cfg(test)]
 mod tests {
+    use quarry_core::consensus::CheckedBlock;
+
     use super::*;
 
     /// P19: a peer cannot fill the disk with log lines by reconnecting or by sending invalid
@@ -186,9 +169,8 @@ mod tests {
         let advanced = Event::Chain(ChainEvent::HeadersAdvanced { height: 1 });
         let block = quarry_core::consensus::ChainSpec::regtest().genesis_block();
         let connected = Event::Chain(ChainEvent::Connected {
-            hash: block.hash(),
             height: 0,
-            block: block.into(),
+            block: CheckedBlock::trusted(block.into(), BlockHash::ZERO).into(),
         });
         let mut logged = |event| (0..100_000).filter(|_| budgets.allow(event, 7)).count();
         assert_eq!([logged(&gone), logged(&rejected)], [600, 600]);

@@ -36,12 +36,13 @@ const UNEXPECTED_EXIT: &str = "it exited unexpectedly";
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     /// A task returned an error, panicked or exited unexpectedly.
-    #[error("the node stopped because its task '{task}' failed: {reason}")]
+    #[error("the node stopped because its task '{task}' failed: {}", reason(.cause))]
     Task {
         /// The task's name.
         task: &'static str,
-        /// The error or panic message.
-        reason: String,
+        /// The error or panic. `None` if the task exited without one.
+        #[source]
+        cause: Option<TaskError>,
     },
     /// Some tasks did not exit within the shutdown timeout.
     #[error("the node stopped, but these tasks did not exit within {seconds} s: {tasks}")]
@@ -53,14 +54,10 @@ pub enum NodeError {
     },
 }
 
-/// A [`NodeError`] with the typed error of the task that failed.
-#[derive(Debug, thiserror::Error)]
-#[error("{error}")]
-pub struct Failure {
-    pub(super) error: NodeError,
-    /// `None` if the task exited without an error or did not exit in time.
-    #[source]
-    cause: Option<TaskError>,
+fn reason(cause: &Option<TaskError>) -> String {
+    cause
+        .as_ref()
+        .map_or(UNEXPECTED_EXIT.to_owned(), TaskError::to_string)
 }
 
 /// Handles to the components of a started node.
@@ -79,7 +76,7 @@ pub(super) struct Parts {
     pub(super) published: Published,
 }
 
-/// A running node. It runs until [`RunningNode::run`] returns.
+/// A running node. It runs until [`RunningNode::supervise`] returns.
 pub struct RunningNode {
     parts: Parts,
     tasks: Tasks,
@@ -101,7 +98,7 @@ pub struct NodeStatus {
     pub stratum: Option<StratumInfo>,
 }
 
-/// A cloneable handle for querying a node while [`RunningNode::run`] drives it.
+/// A cloneable handle for querying a node while [`RunningNode::supervise`] drives it.
 #[derive(Clone)]
 pub struct NodeView {
     chain: ChainHandle,
@@ -165,11 +162,6 @@ impl NodeView {
         )
     }
 
-    /// Subscribes to future notices.
-    pub fn notices(&self) -> broadcast::Receiver<Notice> {
-        self.notices.subscribe()
-    }
-
     /// Returns the multiaddrs at which other nodes can dial this one. Waits up to `timeout` for the
     /// first to be known.
     pub async fn peer_addresses(&self, timeout: Duration) -> Vec<String> {
@@ -220,7 +212,7 @@ impl RunningNode {
     /// than ten seconds.
     ///
     /// If the node stopped to restore a snapshot, returns the state with which to start it again.
-    pub async fn supervise(mut self) -> Result<Option<Handover>, Failure> {
+    pub async fn supervise(mut self) -> Result<Option<Handover>, NodeError> {
         let cancel = self.cancel.clone();
         let (restart, servers) = (&self.parts.restart, &self.parts.servers);
         let ready_to_restart = async {
@@ -255,7 +247,7 @@ impl RunningNode {
                 tasks: self.tasks.running().join(", "),
                 seconds: SHUTDOWN_TIMEOUT.as_secs(),
             };
-            failure.get_or_insert(Failure { error, cause: None });
+            failure.get_or_insert(error);
         }
         if let Some(error) = failure {
             return Err(error);
@@ -295,7 +287,7 @@ impl RunningNode {
 
     /// Joins all other tasks before stopping the mempool and the chain, which those tasks still
     /// need.
-    async fn shut_down(&mut self, is_restarting: bool, failure: &mut Option<Failure>) {
+    async fn shut_down(&mut self, is_restarting: bool, failure: &mut Option<NodeError>) {
         if is_restarting {
             self.parts.servers.drained().await;
         } else {
@@ -312,13 +304,13 @@ impl RunningNode {
         }
     }
 
-    async fn join_next(&mut self, failure: &mut Option<Failure>) {
+    async fn join_next(&mut self, failure: &mut Option<NodeError>) {
         let ended = self.tasks.next().await;
         if let Some(error) = ended.and_then(|ended| failure_of(ended, true)) {
             log::error!(%error, "a task failed during shutdown");
             // A task that exited without an error may only be a symptom. Prefer a later error,
             // which is the likely cause.
-            if failure.as_ref().is_none_or(|first| first.cause.is_none()) {
+            if !matches!(failure, Some(NodeError::Task { cause: Some(_), .. })) {
                 *failure = Some(error);
             }
         }
@@ -327,18 +319,9 @@ impl RunningNode {
 
 /// Converts a task's exit into a node failure. An exit without an error is also a failure, unless
 /// the node is `stopping`.
-fn failure_of(ended: TaskExit, stopping: bool) -> Option<Failure> {
-    let cause = ended.result.err();
-    let reason = match &cause {
-        Some(cause) => cause.to_string(),
-        None if stopping => return None,
-        None => UNEXPECTED_EXIT.to_owned(),
-    };
-    let error = NodeError::Task {
-        task: ended.name,
-        reason,
-    };
-    Some(Failure { error, cause })
+fn failure_of(ended: TaskExit, stopping: bool) -> Option<NodeError> {
+    let (task, cause) = (ended.name, ended.result.err());
+    (cause.is_some() || !stopping).then_some(NodeError::Task { task, cause })
 }
 
 #[cfg(test)]
@@ -374,7 +357,7 @@ mod tests {
 
     async fn run_until_failure(node: RunningNode) -> NodeError {
         let failure = node.supervise().await.err();
-        failure.expect("the node fails").error
+        failure.expect("the node fails")
     }
 
     /// Injects a panic into the named task, on the thread that does its work.
@@ -415,9 +398,10 @@ mod tests {
             let chain = node.parts.chain.reader().clone();
             drop(gate(miner, None, network, chain, node.stop_token()));
             let error = run_until_failure(node).await;
-            let NodeError::Task { task, reason } = &error else {
+            let NodeError::Task { task, cause } = &error else {
                 panic!("{error}");
             };
+            let reason = reason(cause);
             assert_eq!(
                 (*task, reason.as_str()),
                 ("miner", "it exited unexpectedly")
@@ -445,9 +429,10 @@ mod tests {
             let begun = Instant::now();
             let error = run_until_failure(node).await;
             assert!(begun.elapsed() < SHUTDOWN_TIMEOUT, "{name} took too long");
-            let NodeError::Task { task, reason } = &error else {
+            let NodeError::Task { task, cause } = &error else {
                 panic!("{error}");
             };
+            let reason = reason(cause);
             assert_eq!(*task, name, "{reason}");
             assert!(reason.contains("panicked"), "{name}: {reason}");
         }

@@ -183,9 +183,9 @@ impl Starting<'_> {
             None => Arc::new(Cookie::create(dir.path())?),
         };
         let (endpoints, restart) = (&servers.endpoints, servers.restart());
-        let context = self.rpc_context(&components);
+        let context = self.rpc_context(&components, endpoints, &restart);
         self.start_wallet_sync(Arc::clone(&context));
-        let rpc = self.rpc_router(context, &cookie, users, endpoints, &restart);
+        let rpc = self.rpc_router(context, &cookie, users);
         let explorer = self.start_explorer(&components);
         self.serve_http(&servers, rpc, explorer);
 
@@ -384,7 +384,12 @@ impl Starting<'_> {
         Ok(wallets)
     }
 
-    fn rpc_context(&self, components: &Components) -> Arc<RpcContext> {
+    fn rpc_context(
+        &self,
+        components: &Components,
+        endpoints: &Endpoints,
+        restart: &Restart,
+    ) -> Arc<RpcContext> {
         Arc::new(RpcContext {
             chain: self.chain.clone(),
             mempool: components.mempool.clone(),
@@ -402,6 +407,12 @@ impl Starting<'_> {
             active: ActiveCalls::default(),
             database: self.config.network_dir().database(),
             set_debug_log: telemetry::set_debug,
+            name: self.config.node_name.clone(),
+            p2p: Some(endpoints.p2p),
+            explorer: Some(endpoints.explorer),
+            controls: self.config.controls.clone(),
+            hash_rate: self.config.hash_rate,
+            restart: restart.clone(),
         })
     }
 
@@ -415,35 +426,24 @@ impl Starting<'_> {
         context: Arc<RpcContext>,
         cookie: &Arc<Cookie>,
         users: Vec<RpcUser>,
-        endpoints: &Endpoints,
-        restart: &Restart,
     ) -> Router {
         let settings = RpcConfig {
-            connections: Some(self.files.connections()),
             allowed_hosts: self.config.allowed_hosts.clone(),
             users,
         };
-        let node = rpc::NodeInfo {
-            name: self.config.node_name.clone(),
-            p2p: Some(endpoints.p2p),
-            explorer: Some(endpoints.explorer),
-            controls: self.config.controls.clone(),
-            hash_rate: self.config.hash_rate,
-            restart: restart.clone(),
-        };
         let cookie = Arc::clone(cookie);
-        rpc::router(context, cookie, settings, node, self.cancel.clone())
+        rpc::router(context, cookie, settings, self.cancel.clone())
     }
 
     /// Starts the explorer's background work, and returns its routes.
     fn start_explorer(&mut self, components: &Components) -> Router {
-        let (config, network) = (self.config, &components.network);
+        let config = self.config;
         let context = ExplorerContext {
             chain: self.chain.clone(),
             mempool: components.mempool.clone(),
             miner: Some(components.miner.clone()),
             stratum: components.stratum.clone(),
-            network: Some(network.status()),
+            network: Some(components.network.clone()),
             started: self.started,
         };
         let settings = explorer::Config {
@@ -451,8 +451,6 @@ impl Starting<'_> {
             expects_peers: config.expects_peers(),
             index_dir: Some(config.network_dir().path().join("index")),
             node_name: config.node_name.clone(),
-            peer_id: Some(network.local_peer_id().to_string()),
-            network: Some(network.clone()),
             cors_origins: config.esplora_cors.clone(),
             broadcast: config.esplora_broadcast,
             test_accounts: funding::test_accounts(&config.spec),

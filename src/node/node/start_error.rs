@@ -15,13 +15,13 @@ pub enum StartError {
     #[error(transparent)]
     Files(#[from] TooFewFiles),
     /// The chain database cannot be opened.
-    #[error(transparent)]
+    #[error("{0}")]
     Open(#[from] OpenError),
     /// A listen port cannot be bound.
     #[error(transparent)]
     Port(#[from] PortError),
     /// The P2P network failed to start.
-    #[error(transparent)]
+    #[error("{0}")]
     Network(#[from] NetworkError),
     /// The RPC cookie cannot be created.
     #[error(transparent)]

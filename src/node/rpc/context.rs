@@ -24,17 +24,6 @@ use crate::wallet_service::{Peers, WalletContext, WalletService};
 /// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
 pub(crate) const MAX_LONG_POLLS: usize = 8;
 
-/// The settings with which a node was started, and the means to restart it.
-#[derive(Debug, Default)]
-pub(crate) struct NodeInfo {
-    pub(crate) name: Option<String>,
-    pub(crate) p2p: Option<SocketAddr>,
-    pub(crate) explorer: Option<SocketAddr>,
-    pub(crate) controls: Controls,
-    pub(crate) hash_rate: Option<HashRate>,
-    pub(crate) restart: Restart,
-}
-
 /// Limits the number of concurrent `getblocktemplate` long polls.
 #[derive(Debug)]
 pub struct LongPolls(Semaphore);
@@ -84,6 +73,15 @@ pub struct RpcContext {
     pub database: PathBuf,
     /// Enables or disables `debug` logging for a top-level module.
     pub set_debug_log: fn(&'static str, bool),
+    /// The name that the operator has given the node.
+    pub(crate) name: Option<String>,
+    pub(crate) p2p: Option<SocketAddr>,
+    pub(crate) explorer: Option<SocketAddr>,
+    /// The network controls with which the node was started.
+    pub(crate) controls: Controls,
+    /// The hash rate with which the node was started.
+    pub(crate) hash_rate: Option<HashRate>,
+    pub(crate) restart: Restart,
 }
 
 struct NodePeers {
@@ -108,6 +106,39 @@ impl Peers for NodePeers {
 }
 
 impl RpcContext {
+    /// The services of a process without a miner, a network or a listening socket.
+    pub(crate) fn offline(
+        chain: ChainHandle,
+        mempool: MempoolHandle,
+        wallet: WalletService,
+        clock: Clock,
+        database: PathBuf,
+    ) -> Self {
+        Self {
+            chain,
+            mempool,
+            miner: None,
+            stratum: None,
+            network: None,
+            expects_peers: false,
+            wallet,
+            long_polls: LongPolls::default(),
+            stop: CancellationToken::new(),
+            clock,
+            started: Instant::now(),
+            mock_time: None,
+            active: ActiveCalls::default(),
+            database,
+            set_debug_log: |_, _| {},
+            name: None,
+            p2p: None,
+            explorer: None,
+            controls: Controls::default(),
+            hash_rate: None,
+            restart: Restart::default(),
+        }
+    }
+
     /// Read access to the chain.
     pub(crate) fn reader(&self) -> &ChainReader {
         self.chain.reader()

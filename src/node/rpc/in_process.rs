@@ -10,13 +10,12 @@ use tokio::runtime::{Builder, Runtime};
 
 use super::schema::arguments::Arguments;
 use super::schema::method::Call;
-use super::{NodeInfo, RpcContext, RpcError, methods};
+use super::{RpcContext, RpcError, methods};
 use crate::http::{Permit, PermitPool};
 
 /// The methods of a node, for a single caller.
 pub(crate) struct InProcess {
     pub(crate) context: Arc<RpcContext>,
-    node: NodeInfo,
     permit: Permit,
     runtime: Runtime,
 }
@@ -28,7 +27,6 @@ impl InProcess {
         let permit = runtime.block_on(PermitPool::new(1, Duration::from_secs(1)).acquire());
         Ok(Self {
             context: Arc::new(context),
-            node: NodeInfo::default(),
             permit: permit.expect("a new pool has a free permit"),
             runtime,
         })
@@ -44,7 +42,6 @@ impl InProcess {
         let method = methods::find(method).ok_or_else(|| RpcError::internal(method))?;
         let call = Call {
             context: &self.context,
-            node: &self.node,
             args: &Arguments::bind(method.params, params, || method.help())?,
             cancelled: &self.context.stop,
             runtime: self.runtime.handle(),

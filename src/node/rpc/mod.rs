@@ -42,9 +42,8 @@ pub use schema::reference::reference;
 pub use server::active_calls::ActiveCalls;
 pub use server::cookie::{COOKIE_FILE, Cookie, CookieError};
 pub use server::users::{NewUserError, RpcUser, UserError};
-pub use server::{MAX_BODY, RpcConfig, serve};
+pub use server::{MAX_BODY, RpcConfig};
 
-pub(crate) use context::NodeInfo;
 pub(crate) use in_process::InProcess;
 pub(crate) use restart::{ClockChange, Restart};
 pub(crate) use server::{limits, router};

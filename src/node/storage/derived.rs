@@ -26,7 +26,7 @@ impl DerivedDb {
     pub fn open(path: &Path, options: &Options, identity: &[u8]) -> Result<Self, StorageError> {
         let descriptors = Reservation::acquire().map_err(|source| StorageError::Io {
             path: path.to_owned(),
-            source,
+            reason: source.to_string(),
         })?;
         let mut options = options.clone();
         options.set_max_open_files(descriptors.max_open_files());

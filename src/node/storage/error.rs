@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use quarry_core::primitives::DecodeError;
 
 /// A database error. It is always local, and never caused by a block or a peer.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StorageError {
     /// Another process has the database open.
     #[error("data directory {} is in use by another process", .0.display())]
@@ -42,12 +42,12 @@ pub enum StorageError {
     #[error("the database failed: {}", with_advice(.0))]
     Database(#[from] rocksdb::Error),
     /// A file system error.
-    #[error("{}: {source}", .path.display())]
+    #[error("{}: {reason}", .path.display())]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// The underlying error.
-        source: std::io::Error,
+        /// The message of the OS.
+        reason: String,
     },
 }
 
@@ -69,10 +69,10 @@ impl StorageError {
         if ["Resource temporarily unavailable", "Permission denied"].contains(&reason) {
             return Some(Self::InUse(path));
         }
-        let source = std::io::Error::other(format!(
+        let reason = format!(
             "cannot lock the database: {reason}; use a --datadir on a file system that supports locks"
-        ));
-        Some(Self::Io { path, source })
+        );
+        Some(Self::Io { path, reason })
     }
 
     /// A corruption error for a record of `column` that does not decode.

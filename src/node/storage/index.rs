@@ -125,7 +125,7 @@ impl IndexStore {
         match std::fs::remove_dir_all(dir) {
             Err(source) if source.kind() != std::io::ErrorKind::NotFound => Err(StorageError::Io {
                 path: dir.to_owned(),
-                source,
+                reason: source.to_string(),
             }),
             Ok(()) | Err(_) => Ok(()),
         }

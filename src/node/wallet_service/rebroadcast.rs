@@ -59,7 +59,7 @@ impl Rebroadcaster {
                 }
                 RemovalReason::Confirmed | RemovalReason::Conflict | RemovalReason::Replaced => {}
             },
-            Event::Chain(_) | Event::Mempool(_) | Event::Peer(_) => {}
+            _ => {}
         }
     }
 

@@ -28,7 +28,7 @@ use super::journal::is_settled;
 use super::rebroadcast::Rebroadcaster;
 use super::{WalletService, history, rescan};
 use crate::chain::ChainReader;
-use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, RemovalReason};
+use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, Published, RemovalReason};
 use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
 
 /// Maximum passes of one sync. Another one follows if the wallet has gained addresses, or has
@@ -265,12 +265,12 @@ impl SyncState {
         let mut awaited = Some(view.tip().hash).filter(|tip| *tip != before.0);
         drop(view);
         while let Some(event) = self.events.try_next() {
-            let Ok((_, event)) = event else {
+            let Ok(Published { event, .. }) = event else {
                 return Ok(Progress::MissedEvents);
             };
             let new_tip = match &*event {
                 Event::Chain(ChainEvent::TipChanged { hash, height }) => Some((*hash, *height)),
-                Event::Chain(_) | Event::Mempool(_) | Event::Peer(_) => None,
+                _ => None,
             };
             let begins_change = matches!(
                 &*event,
@@ -322,7 +322,9 @@ impl SyncState {
             .buffered_events
             .iter()
             .flat_map(|event| match &**event {
-                Event::Chain(ChainEvent::Connected { block, .. }) => block.transactions.as_slice(),
+                Event::Chain(ChainEvent::Connected { block, .. }) => {
+                    block.block().transactions.as_slice()
+                }
                 _ => &[],
             });
         let outputs = transactions.flat_map(|tx| &tx.outputs);
@@ -335,14 +337,11 @@ impl SyncState {
         self.rebroadcaster.observe(event, &self.tx_store);
         let owns = self.discovery.owns(wallet);
         match event {
-            Event::Chain(ChainEvent::Connected {
-                hash,
-                height,
-                block,
-            }) => {
+            Event::Chain(ChainEvent::Connected { height, block }) => {
                 // A block that does not extend the store's tip was already covered by the rescan.
-                if block.header.prev_block == self.tx_store.tip().0 {
-                    self.tx_store.connect(*hash, *height, block, &owns);
+                if block.block().header.prev_block == self.tx_store.tip().0 {
+                    self.tx_store
+                        .connect(block.hash(), *height, block.block(), &owns);
                 }
                 false
             }
@@ -375,7 +374,9 @@ impl SyncState {
                 | ChainEvent::HeadersAdvanced { .. }
                 | ChainEvent::Rejected { .. },
             )
-            | Event::Peer(_) => false,
+            | Event::Peer(_)
+            | Event::BlockSeen(_)
+            | Event::Released(_) => false,
         }
     }
 }
@@ -403,12 +404,15 @@ impl WalletService {
     /// Waits for an event that a wallet may need soon. The next pass applies the skipped ones too.
     async fn next_relevant(&self, events: &mut EventReader) {
         for _ in 0..MAX_SKIPPED_EVENTS {
-            let Ok((_, event)) = events.next().await else {
+            let Ok(Published { event, .. }) = events.next().await else {
                 return;
             };
             let can_wait = match &*event {
                 Event::Mempool(MempoolEvent::Added { tx, .. }) => self.all_ignore(tx),
-                Event::Chain(ChainEvent::HeadersAdvanced { .. }) | Event::Peer(_) => true,
+                Event::Chain(ChainEvent::HeadersAdvanced { .. })
+                | Event::Peer(_)
+                | Event::BlockSeen(_)
+                | Event::Released(_) => true,
                 Event::Mempool(MempoolEvent::Removed { reason, .. }) => {
                     *reason == RemovalReason::Confirmed
                 }

@@ -96,11 +96,11 @@ pub type Progress<'p> = dyn FnMut(u64, u64) -> bool + 'p;
 #[derive(Debug, thiserror::Error)]
 pub enum ReindexError {
     /// The source cannot be opened, belongs to another network or has a newer schema.
-    #[error(transparent)]
-    Source(ChainError),
+    #[error("{0}")]
+    Source(#[source] ChainError),
     /// The target cannot be opened or written.
     #[error("cannot build the new database: {0}")]
-    Target(ChainError),
+    Target(#[source] ChainError),
 }
 
 /// Rebuilds the chain stored in `source` in the directory `target`, resuming an interrupted reindex
@@ -227,7 +227,7 @@ fn import_headers(
 ) -> Result<(), ChainError> {
     let mut take = |headers: &[BlockHeader]| match engine.accept_headers(headers, now) {
         Ok(_) => Ok(true),
-        Err(SubmitError::Storage(error)) => Err(ChainError::Damaged(error)),
+        Err(SubmitError::Storage(error)) => Err(error),
         Err(_) => Ok(false),
     };
     // A batch stops at its first invalid header, so retry one at a time. Headers that were already
@@ -305,15 +305,14 @@ impl Importer<'_> {
                 let outcome = self.engine.accept_block(block, self.now);
                 self.count(outcome)?;
             }
-            Err(error) => return Err(failure(error)),
+            Err(error) => return Err(error.into()),
         }
         Ok(())
     }
 
     /// Commits the staged blocks and counts their results.
     fn commit_all(&mut self) -> Result<(), ChainError> {
-        let written = self.ibd.commit_all(&mut self.engine, self.now);
-        written.map_err(failure)?;
+        self.ibd.commit_all(&mut self.engine, self.now)?;
         self.count_results()
     }
 
@@ -330,7 +329,7 @@ impl Importer<'_> {
         let done = &mut self.done;
         match outcome {
             Ok(_) => done.blocks += 1,
-            Err(error @ SubmitError::Storage(_)) => return Err(failure(error)),
+            Err(SubmitError::Storage(error)) => return Err(error.into()),
             Err(SubmitError::Mutated(_)) => done.damaged += 1,
             Err(
                 SubmitError::Invalid(_)
@@ -341,11 +340,4 @@ impl Importer<'_> {
         }
         Ok(())
     }
-}
-
-fn failure(error: SubmitError) -> ChainError {
-    ChainError::Damaged(match error {
-        SubmitError::Storage(failure) => failure,
-        other => other.to_string(),
-    })
 }

@@ -30,7 +30,8 @@ fn lost_utxo_does_not_invalidate_valid_block() {
     chain.restart();
     chain.reader().store().delete_raw("coins", &key);
     match chain.submit(&valid) {
-        Err(SubmitError::Storage(text)) => {
+        Err(SubmitError::Storage(error)) => {
+            let text = error.to_string();
             assert!(
                 text.contains("coins/") && text.contains("never spent it"),
                 "{text}"

@@ -4,19 +4,16 @@ use quarry_core::primitives::{COIN, OutPoint, Txid};
 
 use crate::chain::PreparedBlock;
 use crate::chain::testing::{TestChain, pay};
-use crate::events::{ChainEvent, Entry, Event, EventReader};
+use crate::events::{ChainEvent, Event, EventReader};
 
 /// Returns the unread announcements and tip changes.
 fn unread(events: &mut EventReader) -> Vec<String> {
-    let entries = std::iter::from_fn(|| events.try_next_entry());
-    let names = entries.filter_map(|entry| match entry.unwrap().1 {
-        Entry::BlockSeen(seen) if seen.mined => Some(format!("mined {}", seen.height)),
-        Entry::BlockSeen(seen) => Some(format!("seen {}", seen.height)),
-        Entry::Released(..) => None,
-        Entry::Event(event, _) => match &*event {
-            Event::Chain(ChainEvent::TipChanged { height, .. }) => Some(format!("tip {height}")),
-            _ => None,
-        },
+    let events = std::iter::from_fn(|| events.try_next());
+    let names = events.filter_map(|published| match &*published.unwrap().event {
+        Event::BlockSeen(seen) if seen.mined => Some(format!("mined {}", seen.height)),
+        Event::BlockSeen(seen) => Some(format!("seen {}", seen.height)),
+        Event::Chain(ChainEvent::TipChanged { height, .. }) => Some(format!("tip {height}")),
+        _ => None,
     });
     names.collect()
 }
@@ -104,28 +101,4 @@ fn submission_returns_after_the_fsync_and_a_found_block_is_synced_at_once() {
     let found = PreparedBlock::mined(chain.block_on(first.hash(), Vec::new(), 0));
     futures::executor::block_on(chain.handle().submit_found(found)).unwrap();
     assert!(!chain.handle().has_unsynced_blocking());
-}
-
-#[test]
-fn connected_event_carries_the_txids_without_hashing_again() {
-    let chain = TestChain::new();
-    let mut events = chain.handle().subscribe();
-    let block = chain.extend(1).remove(0);
-    let connected = std::iter::from_fn(|| events.try_next()).find_map(|event| {
-        let (number, event) = event.unwrap();
-        match &*event {
-            Event::Chain(ChainEvent::Connected { block, .. }) => Some((number, block.clone())),
-            _ => None,
-        }
-    });
-    let (number, body) = connected.unwrap();
-    let with_txids = |number| chain.handle().events().connected_block(number, &body);
-    assert!(std::sync::Arc::ptr_eq(
-        &with_txids(number),
-        &with_txids(number)
-    ));
-    // An entry that has no block, as after its release, gives the same txids.
-    for number in [number, number + 1] {
-        assert_eq!(with_txids(number).txids(), [block.transactions[0].txid()]);
-    }
 }

@@ -24,7 +24,7 @@ use quarry_core::primitives::{
 
 use super::testing::{TestChain, coinbase_coin, key_hash, pay, solve};
 use super::*;
-use crate::events::{ChainEvent, Event, EventLog, EventReader};
+use crate::events::{ChainEvent, Event, EventLog, EventReader, Published};
 
 /// All database entries that depend only on the active chain.
 fn active_state(chain: &TestChain) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
@@ -136,7 +136,7 @@ fn a_heavier_branch_wins_and_equal_work_does_not() {
     assert_eq!(tip(&chain), b[2].hash());
     assert_consistent(&chain);
     let mut names = Vec::new();
-    while let Some(Ok((_, event))) = events.try_next() {
+    while let Some(Ok(Published { event, .. })) = events.try_next() {
         names.push(match &*event {
             Event::Chain(ChainEvent::Disconnected { height, .. }) => format!("-{height}"),
             Event::Chain(ChainEvent::Connected { height, .. }) => format!("+{height}"),

@@ -1,7 +1,7 @@
 //! Detection of corruption that RocksDB does not notice, and recovery by reindexing.
 
 use super::*;
-use crate::storage::{BodyState, SCHEMA_VERSION, StorageError, Store};
+use crate::storage::{BodyState, StorageError, Store};
 
 /// The column families derived from the active chain.
 const DERIVED: [&str; 6] = [

@@ -161,7 +161,7 @@ fn reorg_of_any_depth_yields_state_of_winning_branch() {
 /// connected.
 fn published_events(events: &mut EventReader) -> Vec<String> {
     let events = std::iter::from_fn(|| events.try_next());
-    let names = events.filter_map(|event| match &*event.unwrap().1 {
+    let names = events.filter_map(|event| match &*event.unwrap().event {
         Event::Chain(ChainEvent::Disconnected { height, .. }) => Some(format!("-{height}")),
         Event::Chain(ChainEvent::Connected { height, .. }) => Some(format!("+{height}")),
         Event::Chain(ChainEvent::Reorg {

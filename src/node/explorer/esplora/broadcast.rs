@@ -81,7 +81,6 @@ pub(super) async fn transaction(
                 text(accepted.txid)
             }
             Err(error) => Err(match error.class() {
-                RejectClass::Storage => RequestError::internal(&error),
                 RejectClass::Stopped => RequestError::unavailable("The node is stopping"),
                 _ => RequestError::bad_request(reason(&error)),
             }),

@@ -28,7 +28,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::site::Site;
 use crate::events::{
-    BlockSummary, ChainEvent, Entry, Event, EventReader, Lagged, MempoolEvent, PeerEvent,
+    BlockSummary, ChainEvent, Event, EventReader, Lagged, MempoolEvent, PeerEvent, Published,
     RemovalReason,
 };
 
@@ -132,11 +132,11 @@ fn resume_at(query: &ResumeQuery, headers: &HeaderMap) -> Result<Option<EventId>
 async fn next(mut subscriber: Subscriber) -> Option<(Result<Message, Infallible>, Subscriber)> {
     let entry = tokio::select! {
         () = subscriber.site.cancel.cancelled() => return None,
-        entry = subscriber.events.next_entry() => entry,
+        entry = subscriber.events.next() => entry,
     };
     let message = match entry {
-        Ok((number, entry)) => {
-            let id = event_id(&subscriber.site, number.into());
+        Ok(entry) => {
+            let id = event_id(&subscriber.site, entry.number.into());
             let mut record = describe_entry(&entry);
             if let StreamEvent::PeerConnected { address, .. } = &mut record.event
                 && !subscriber.is_local
@@ -172,22 +172,13 @@ fn timestamp(time: SystemTime) -> f64 {
     since.as_micros() as f64 / 1e6
 }
 
-fn describe_entry(entry: &Entry) -> StreamRecord {
-    let (event, time) = match entry {
-        Entry::Event(event, time) => (describe(event), *time),
-        Entry::Released(block, time) => (connected(block), *time),
-        Entry::BlockSeen(seen) => {
-            let event = StreamEvent::BlockSeen {
-                hash: seen.hash,
-                parent: seen.parent,
-                height: seen.height,
-                mined: seen.mined,
-            };
-            (event, seen.time)
-        }
+fn describe_entry(entry: &Published) -> StreamRecord {
+    let time = match *entry.event {
+        Event::BlockSeen(seen) => seen.time,
+        _ => entry.time,
     };
     StreamRecord {
-        event,
+        event: describe(&entry.event),
         timestamp: timestamp(time),
     }
 }
@@ -195,6 +186,13 @@ fn describe_entry(entry: &Entry) -> StreamRecord {
 fn describe(event: &Event) -> StreamEvent {
     match event {
         Event::Chain(event) => chain(event),
+        Event::Released(block) => connected(block),
+        Event::BlockSeen(seen) => StreamEvent::BlockSeen {
+            hash: seen.hash,
+            parent: seen.parent,
+            height: seen.height,
+            mined: seen.mined,
+        },
         Event::Mempool(MempoolEvent::Added {
             txid, fee, local, ..
         }) => StreamEvent::TxAdded {
@@ -233,11 +231,7 @@ const fn connected(block: &BlockSummary) -> StreamEvent {
 
 fn chain(event: &ChainEvent) -> StreamEvent {
     match *event {
-        ChainEvent::Connected {
-            hash,
-            height,
-            ref block,
-        } => connected(&BlockSummary::new(hash, height, block)),
+        ChainEvent::Connected { height, ref block } => connected(&BlockSummary::new(height, block)),
         ChainEvent::Disconnected { hash, height, .. } => {
             StreamEvent::BlockDisconnected { hash, height }
         }
@@ -288,7 +282,12 @@ mod tests {
     fn events_carry_the_time_at_which_they_happened() {
         let time = UNIX_EPOCH + Duration::new(1_800_000_000, 123_456_789);
         let event = Event::Chain(ChainEvent::HeadersAdvanced { height: 3 });
-        let record = describe_entry(&Entry::Event(Arc::new(event), time));
+        let published = |event, time| Published {
+            number: 0,
+            time,
+            event: Arc::new(event),
+        };
+        let record = describe_entry(&published(event, time));
         assert_eq!(record.name(), "headers");
         assert_eq!(
             record.data(),
@@ -306,7 +305,7 @@ mod tests {
             "hash": hash, "parent": parent, "height": 1, "mined": true,
             "timestamp": 1_800_000_000.123_456,
         });
-        let record = describe_entry(&Entry::BlockSeen(Arc::new(seen)));
+        let record = describe_entry(&published(Event::BlockSeen(seen), UNIX_EPOCH));
         assert_eq!(record.name(), "block_seen");
         assert_eq!(record.data(), expected.to_string());
     }

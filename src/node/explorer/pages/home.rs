@@ -40,7 +40,7 @@ pub(super) async fn home(
         };
         let body = html! {
             h1.visually-hidden { "Overview" }
-            @for it in site.config.network.iter().flat_map(|it| it.conditions(reader)) {
+            @for it in site.context.network.iter().flat_map(|it| it.conditions(reader)) {
                 // The others can quote an address or a path.
                 @let public = [Condition::BEHIND, Condition::SLOW_BLOCKS];
                 @let is_shown = is_local || public.contains(&&*it.name);
@@ -98,7 +98,7 @@ fn node(site: &Site, tip: &Tip) -> Markup {
     let body = html! {
         dl.facts {
             dt { "Name" } dd { (site.node_name()) }
-            @if let Some(peer_id) = &site.config.peer_id {
+            @if let Some(peer_id) = site.peer_id() {
                 dt { "Peer ID" } dd.mono { (peer_id) }
             }
             dt { "Network" } dd { (spec.name) }

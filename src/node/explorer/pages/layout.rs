@@ -36,7 +36,7 @@ pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
             body {
                 header {
                     a.brand href="/" { img src="/icon.svg" alt="" width="22" height="22"; "Quarry" }
-                    span.node title=[&site.config.peer_id] { (node) }
+                    span.node title=[site.peer_id()] { (node) }
                     span.badge title="Network" { (site.reader().spec().name) }
                     span #auto-mining { (auto_mining(site)) }
                     nav {

@@ -14,7 +14,7 @@ use crate::network::PeerInfo;
 
 pub(super) async fn peers(State(site): State<Arc<Site>>, request: Request) -> Html<String> {
     let is_local = http::is_local(&request);
-    let (mut peers, cause) = match &site.config.network {
+    let (mut peers, cause) = match &site.context.network {
         Some(network) => (network.peers().await, network.diagnosis().alone),
         None => (Vec::new(), None),
     };

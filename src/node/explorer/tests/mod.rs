@@ -29,7 +29,7 @@ use crate::mempool::TxSource;
 use crate::mempool::testing::Running;
 use crate::miner::{self, MinerHandle, MinerTask};
 use crate::network::sync::SyncState;
-use crate::network::{ByteCounts, NetworkMetrics, NetworkStatus};
+use crate::network::{ByteCounts, NetworkHandle, NetworkMetrics, NetworkStatus};
 
 /// Timeout for events that must happen; generous enough that only a bug reaches it.
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -50,7 +50,7 @@ impl Site {
         Self::with_network(None)
     }
 
-    fn with_network(network: Option<watch::Receiver<NetworkStatus>>) -> Self {
+    fn with_network(network: Option<NetworkHandle>) -> Self {
         Self::start(TestChain::new(), network, Config::default())
     }
 
@@ -58,11 +58,7 @@ impl Site {
         Self::start(TestChain::new(), None, config)
     }
 
-    fn start(
-        chain: TestChain,
-        network: Option<watch::Receiver<NetworkStatus>>,
-        config: Config,
-    ) -> Self {
+    fn start(chain: TestChain, network: Option<NetworkHandle>, config: Config) -> Self {
         let runtime = Runtime::new().expect("a runtime");
         let mempool = Running::over(&chain);
         let stop = CancellationToken::new();
@@ -409,7 +405,7 @@ fn metrics_include_network_status() {
         },
     };
     let (sender, receiver) = watch::channel(status);
-    let site = Site::with_network(Some(receiver));
+    let site = Site::with_network(Some(NetworkHandle::showing(receiver)));
     let has = |line: &str| {
         let metrics = site.page("/metrics");
         assert!(

@@ -238,7 +238,6 @@ const fn removal_reason(error: &RejectError) -> RemovalReason {
         | RejectClass::MissingInputs
         | RejectClass::AboveFeeLimit
         | RejectClass::NotNow
-        | RejectClass::Stopped
-        | RejectClass::Storage => RemovalReason::Reorg,
+        | RejectClass::Stopped => RemovalReason::Reorg,
     }
 }

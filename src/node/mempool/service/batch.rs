@@ -152,8 +152,7 @@ pub(super) fn fetch_coins(
     let in_mempool = |outpoint: &OutPoint| pool.graph().contains(&outpoint.txid);
     let spent = items.iter().flat_map(|item| &item.tx.inputs);
     let spent = spent.map(|input| input.previous_output);
-    let mut coins = read_coins(reader, spent.filter(|outpoint| !in_mempool(outpoint)))
-        .map_err(MempoolError::Storage)?;
+    let mut coins = read_coins(reader, spent.filter(|outpoint| !in_mempool(outpoint)))?;
     let missing_inputs = items.iter().filter(|item| {
         let mut spent = item.tx.inputs.iter().map(|input| input.previous_output);
         spent.any(|outpoint| !coins.contains_key(&outpoint) && !in_mempool(&outpoint))
@@ -162,7 +161,7 @@ pub(super) fn fetch_coins(
         .flat_map(|item| Pool::required_outpoints(&item.tx, item.txid))
         .filter(|outpoint| !coins.contains_key(outpoint))
         .collect();
-    coins.extend(read_coins(reader, made).map_err(MempoolError::Storage)?);
+    coins.extend(read_coins(reader, made)?);
     Ok(coins)
 }
 

@@ -31,7 +31,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinError;
 
 use crate::chain::{ChainHandle, ChainReader, Clock, Tip};
-use crate::events::{ChainEvent, Event, EventReader, Lagged, PeerEvent};
+use crate::events::{ChainEvent, Event, EventReader, Lagged, PeerEvent, Published};
 use crate::mempool::admission::ChainView;
 use crate::mempool::entry::{AdmissionKind, Arrival, Candidate, TxSubmission};
 use crate::mempool::error::MempoolError;
@@ -425,9 +425,9 @@ impl Task {
         Ok(())
     }
 
-    fn on_event(&mut self, event: Result<(u64, Arc<Event>), Lagged>) -> Result<(), MempoolError> {
-        let (number, event) = match event {
-            Ok(event) => event,
+    fn on_event(&mut self, event: Result<Published, Lagged>) -> Result<(), MempoolError> {
+        let event = match event {
+            Ok(published) => published.event,
             Err(lagged) => {
                 log::debug!(
                     missed = lagged.missed,
@@ -445,13 +445,12 @@ impl Task {
                 self.orphans.orphanage.remove_peer(peer);
                 return Ok(());
             }
-            Event::Peer(PeerEvent::Connected { .. }) | Event::Mempool(_) => return Ok(()),
+            _ => return Ok(()),
         };
         self.revision += 1;
         match event {
-            ChainEvent::Connected { height, block, .. } => {
-                let block = self.chain.events().connected_block(number, block);
-                self.pool.remove_for_block(*height, &block);
+            ChainEvent::Connected { height, block } => {
+                self.pool.remove_for_block(*height, block);
                 self.orphans.after_block(block.txids());
             }
             ChainEvent::Disconnected { block, .. } => {
@@ -488,7 +487,7 @@ impl Task {
 
     fn run_revalidation(&mut self, reader: &ChainReader, step: Step) -> Result<(), MempoolError> {
         let wanted = self.pool.outpoints_for_revalidation();
-        let coins = read_coins(reader, wanted).map_err(MempoolError::Storage)?;
+        let coins = read_coins(reader, wanted)?;
         let median_time_at = |height| reader.median_time_at(height);
         let view = view(reader, &reader.tip(), &coins, &median_time_at);
         // Each transaction was in the active chain or in the mempool, so its scripts were verified.
@@ -518,9 +517,9 @@ impl Task {
 fn read_coins(
     reader: &ChainReader,
     wanted: impl IntoIterator<Item = OutPoint>,
-) -> Result<HashMap<OutPoint, Coin>, String> {
+) -> Result<HashMap<OutPoint, Coin>, MempoolError> {
     let wanted: Vec<OutPoint> = wanted.into_iter().collect();
-    let coins = reader.coins(&wanted).map_err(|error| error.to_string())?;
+    let coins = reader.coins(&wanted)?;
     Ok(wanted
         .into_iter()
         .zip(coins)

@@ -112,7 +112,6 @@ fn one_of_each() -> Vec<RejectError> {
         },
         RejectError::PackageTooLarge { found: 0, limit: 0 },
         RejectError::Stopped,
-        RejectError::Storage(String::new()),
     ];
     for error in &all {
         match error {
@@ -140,8 +139,7 @@ fn one_of_each() -> Vec<RejectError> {
             | RejectError::TooLongChain { .. }
             | RejectError::TooManyDescendants { .. }
             | RejectError::PackageTooLarge { .. }
-            | RejectError::Stopped
-            | RejectError::Storage(_) => {}
+            | RejectError::Stopped => {}
         }
     }
     all

@@ -11,7 +11,7 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, COIN, OutPoint, Transaction};
 
 use crate::chain::testing::{TestChain, coinbase_coin, pay};
-use crate::events::{ChainEvent, Event};
+use crate::events::{ChainEvent, Event, Published};
 use crate::mempool::service::handle::Command;
 use crate::mempool::testing::Running;
 use crate::mempool::{
@@ -295,7 +295,7 @@ fn transaction_is_accepted_confirmed_and_then_already_known() {
         .unwrap_err();
     assert_eq!(error, RejectError::AlreadyKnown);
     let mut seen = Vec::new();
-    while let Some(Ok((_, event))) = events.try_next() {
+    while let Some(Ok(Published { event, .. })) = events.try_next() {
         match &*event {
             Event::Mempool(MempoolEvent::Added { txid, local, .. }) => {
                 seen.push((*txid, Some(*local), None))
@@ -303,7 +303,7 @@ fn transaction_is_accepted_confirmed_and_then_already_known() {
             Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
                 seen.push((*txid, None, Some(*reason)))
             }
-            Event::Chain(_) | Event::Peer(_) => {}
+            _ => {}
         }
     }
     let gone = Some(RemovalReason::Confirmed);

@@ -8,7 +8,7 @@ use quarry_core::primitives::{Block, COIN, OutPoint, Transaction};
 
 use super::reorg::Node;
 use crate::chain::testing::{coinbase_coin, pay};
-use crate::events::{Event, PeerEvent};
+use crate::events::{Event, PeerEvent, Published};
 use crate::mempool::orphanage::BATCH_SIZE;
 use crate::mempool::{MempoolEvent, Policy, RejectError, TxSource, TxSubmission};
 
@@ -174,7 +174,7 @@ fn package_child_pays_for_a_low_fee_parent() {
     assert!(accepted.rate.unwrap().per_kilobyte() > 1_000);
     node.assert_mempool(&[&zero_fee, &fair, &high_fee]);
     let mut announced = Vec::new();
-    while let Some(Ok((_, event))) = events.try_next() {
+    while let Some(Ok(Published { event, .. })) = events.try_next() {
         if let Event::Mempool(MempoolEvent::Added { txid, .. }) = &*event {
             announced.push(*txid);
         }
@@ -250,7 +250,7 @@ fn expensive_orphans_are_accepted_in_batches() {
     let batches = (count - 1).div_ceil(BATCH_SIZE) as u64;
     assert_eq!(*changes.borrow() - before, 1 + batches);
     let mut relayed = 0;
-    while let Some(Ok((_, event))) = events.try_next() {
+    while let Some(Ok(Published { event, .. })) = events.try_next() {
         if let Event::Mempool(MempoolEvent::Added { relay, local, .. }) = &*event {
             assert!(!local);
             relayed += u64::from(*relay);

@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::events::{ChainEvent, Event as NodeEvent, EventReader, Lagged, MempoolEvent};
+use crate::events::{ChainEvent, Event as NodeEvent, EventReader, Lagged, MempoolEvent, Published};
 use crate::network::behaviour::{Behaviour, BehaviourEvent};
 use crate::network::context::{Context, Effect, Outgoing};
 use crate::network::diagnosis::Diagnoser;
@@ -672,17 +672,19 @@ impl Service {
         }
     }
 
-    fn on_node_event(&mut self, event: Result<(u64, Arc<NodeEvent>), Lagged>) {
+    fn on_node_event(&mut self, event: Result<Published, Lagged>) {
         match event {
-            Ok((number, event)) => match &*event {
-                NodeEvent::Chain(event) => self.on_chain_event(number, event),
+            Ok(published) => match &*published.event {
+                NodeEvent::Chain(event) => self.on_chain_event(event),
                 NodeEvent::Mempool(MempoolEvent::Added {
                     tx, relay: true, ..
                 }) => self.transactions.announce(Arc::clone(tx)),
                 // Other transactions from peers were relayed with their batch, and peer events are
                 // our own.
                 NodeEvent::Mempool(MempoolEvent::Added { .. } | MempoolEvent::Removed { .. })
-                | NodeEvent::Peer(_) => {}
+                | NodeEvent::Peer(_)
+                | NodeEvent::BlockSeen(_)
+                | NodeEvent::Released(_) => {}
             },
             // Events are only hints: rereading the chain and the mempool recovers everything.
             Err(Lagged { missed }) => {
@@ -693,11 +695,11 @@ impl Service {
         }
     }
 
-    fn on_chain_event(&mut self, number: u64, event: &ChainEvent) {
+    fn on_chain_event(&mut self, event: &ChainEvent) {
         match event {
-            ChainEvent::Connected { hash, block, .. } => {
-                self.compact.machine.on_connected(hash);
-                let block = self.ctx.chain.events().connected_block(number, block);
+            ChainEvent::Connected { block, .. } => {
+                self.compact.machine.on_connected(&block.hash());
+                let block = Arc::clone(block);
                 self.blocks.announce_tip(&mut self.ctx, &self.sync, block);
             }
             ChainEvent::TipChanged { .. } => self.on_tip_changed(),

@@ -15,9 +15,8 @@ use super::reindex::{self, RebuildError};
 use crate::chain::{
     Audit, BlockAccepted, ChainError, ChainHandle, ChainOptions, ChainReader, ChainWriter,
     PendingBlockResult, PreparedBlock, Revalidation, SettableClock, SubmitError, Tip,
-    WriterFailure,
 };
-use crate::mempool::{MempoolHandle, RejectError};
+use crate::mempool::MempoolHandle;
 use crate::miner::{self, GenerateError, GenerateOptions};
 use crate::node::mock_time;
 use crate::storage::StorageError;
@@ -41,25 +40,11 @@ pub enum Submitted {
     NoParent,
 }
 
-/// A transaction could not be mined into a block.
-#[derive(Debug, thiserror::Error)]
-pub enum MineError {
-    /// Mempool validation rejected the transaction.
-    #[error("the transaction was rejected: {0}")]
-    Refused(RejectError),
-    /// Generating the block failed.
-    #[error("cannot mine a block: {0}")]
-    Mining(GenerateError),
-    /// The temporary mempool failed to start or stop, or the miner returned no block.
-    #[error("{0}")]
-    Internal(String),
-}
-
 /// Revalidating the chain failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RevalidateError {
     /// Reading the chain or writing the scratch database failed.
-    #[error(transparent)]
+    #[error("{0}")]
     Chain(#[from] ChainError),
     /// The scratch directory cannot be removed, or there is not enough disk space for it.
     #[error(transparent)]
@@ -246,11 +231,11 @@ impl OfflineChain {
     ///
     /// # Errors
     /// The database error that stopped the chain writer or occurred during the flush.
-    pub fn close(mut self) -> Result<(), WriterFailure> {
+    pub fn close(mut self) -> Result<(), StorageError> {
         self.shut()
     }
 
-    fn shut(&mut self) -> Result<(), WriterFailure> {
+    fn shut(&mut self) -> Result<(), StorageError> {
         let Some((chain, writer)) = self.open.take() else {
             return Ok(());
         };

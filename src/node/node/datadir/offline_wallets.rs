@@ -4,18 +4,17 @@
 use std::io;
 use std::sync::atomic::AtomicBool;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quarry_core::primitives::{Amount, BlockHash, MAX_MONEY, PubkeyHash, Txid};
 use serde_json::Value;
-use tokio_util::sync::CancellationToken;
 
 use super::DataDir;
 use super::offline::OfflineChain;
 use crate::mempool::{self, MempoolHandle, MempoolTask};
 use crate::miner::GenerateOptions;
 use crate::miner::{self, GenerateError};
-use crate::rpc::{ActiveCalls, InProcess, LongPolls, RpcContext, RpcError};
+use crate::rpc::{InProcess, RpcContext, RpcError};
 use crate::wallet_service::WalletService;
 
 /// Interval between checks whether the saved mempool has been loaded.
@@ -51,23 +50,8 @@ impl OfflineWallets {
         while mempool.info_blocking().is_some_and(|info| !info.is_loaded) {
             sleep(LOAD_POLL_INTERVAL);
         }
-        let context = RpcContext {
-            chain: handle,
-            mempool,
-            miner: None,
-            stratum: None,
-            network: None,
-            expects_peers: false,
-            wallet: WalletService::new(datadir.path()).with_max_tx_fee(max_tx_fee),
-            long_polls: LongPolls::default(),
-            stop: CancellationToken::new(),
-            clock,
-            started: Instant::now(),
-            mock_time: None,
-            active: ActiveCalls::default(),
-            database: network.database(),
-            set_debug_log: |_, _| {},
-        };
+        let wallets = WalletService::new(datadir.path()).with_max_tx_fee(max_tx_fee);
+        let context = RpcContext::offline(handle, mempool, wallets, clock, network.database());
         Ok(Self {
             rpc: InProcess::new(context)?,
             mempool: thread,

@@ -46,8 +46,8 @@ pub enum OpenError {
     #[error("the database is corrupt: the CURRENT file of {} is missing", .0.display())]
     LostDatabase(PathBuf),
     /// Any other failure to open the chain.
-    #[error(transparent)]
-    Chain(ChainError),
+    #[error("{0}")]
+    Chain(#[source] ChainError),
 }
 
 fn user(pid: &Option<u32>) -> String {

@@ -65,11 +65,11 @@ pub enum RebuildError {
     NothingLeft(String),
     /// The old database is unusable as a source, for example because it belongs to another network
     /// or a newer version.
-    #[error(transparent)]
-    Source(ChainError),
+    #[error("{0}")]
+    Source(#[source] ChainError),
     /// Writing the new database failed.
     #[error("{0}")]
-    Target(ReindexError),
+    Target(#[source] ReindexError),
     /// A file system operation failed.
     #[error("{}: {source}", .path.display())]
     Io {

@@ -75,8 +75,8 @@ pub enum ClientError {
     )]
     UnknownUser(SocketAddr),
     /// The node returned a JSON-RPC error.
-    #[error(transparent)]
-    Rpc(RpcError),
+    #[error("{0}")]
+    Rpc(#[source] RpcError),
     /// The request timed out.
     #[error("request to the node at {0} timed out")]
     Timeout(SocketAddr),

@@ -103,8 +103,8 @@ fn restoresnapshot(call: &Call<'_>) -> RpcResult {
     // The rest of a batch must not run on the old state.
     call.cancelled.cancel();
     // Either way the response is still sent, because the node waits for requests in flight.
-    if call.node.restart.is_possible() {
-        call.node.restart.request(clock);
+    if call.context.restart.is_possible() {
+        call.context.restart.request(clock);
     } else {
         call.context.stop.cancel();
     }

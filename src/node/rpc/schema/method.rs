@@ -14,7 +14,6 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::http::Permit;
-use crate::rpc::NodeInfo;
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code};
 use crate::wallet::Wallet;
@@ -31,7 +30,6 @@ pub(crate) type RpcResult = Result<Value, RpcError>;
 /// One call as seen by its handler. Handlers run on blocking threads.
 pub(crate) struct Call<'a> {
     pub(crate) context: &'a Arc<RpcContext>,
-    pub(crate) node: &'a NodeInfo,
     /// The arguments, already checked against the declared parameters.
     pub(crate) args: &'a Arguments<'a>,
     /// Cancelled when the client disconnects or the node shuts down.
@@ -130,7 +128,7 @@ impl Call<'_> {
             self.runtime.block_on(async {
                 tokio::select! {
                     () = self.cancelled.cancelled() => None,
-                    () = self.node.restart.requested() => None,
+                    () = self.context.restart.requested() => None,
                     () = over => None,
                     found = event => Some(found),
                 }

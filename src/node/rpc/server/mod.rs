@@ -25,19 +25,17 @@ use axum::http::header::{
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use cookie::Cookie;
+use percent_encoding::percent_decode_str;
 use protocol::{Reply, RequestScope};
 use quarry_core::util::log;
 use response_budget::ResponseBudget;
-use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use users::{RpcUser, basic_credentials};
 
-use crate::http::{self, HostPolicy, Limits, Permit, PermitPool};
-use crate::rpc::NodeInfo;
+use crate::http::{HostPolicy, Limits, Permit, PermitPool};
 use crate::rpc::context::RpcContext;
 use crate::rpc::schema::openrpc::openrpc;
 
@@ -71,8 +69,6 @@ static OPENRPC_JSON: LazyLock<String> = LazyLock::new(|| openrpc().to_string());
 /// RPC server settings.
 #[derive(Debug, Default)]
 pub struct RpcConfig {
-    /// Lowers the built-in connection limit, for example to fit the file descriptor limit.
-    pub connections: Option<usize>,
     /// Host names accepted in browser requests, in addition to `localhost` and IP addresses.
     pub allowed_hosts: Vec<String>,
     /// Users who may authenticate with a password instead of the cookie.
@@ -81,7 +77,6 @@ pub struct RpcConfig {
 
 struct Server {
     context: Arc<RpcContext>,
-    node: Arc<NodeInfo>,
     cookie: Arc<Cookie>,
     users: Vec<RpcUser>,
     hosts: HostPolicy,
@@ -90,20 +85,6 @@ struct Server {
     /// Permits for [`MAX_DELAYED_REJECTIONS`].
     delayed_rejections: Semaphore,
     cancel: CancellationToken,
-}
-
-/// Serves JSON-RPC on `listener` until `cancel` fires. The caller must await the task and remove
-/// the cookie file.
-pub fn serve(
-    listener: TcpListener,
-    context: Arc<RpcContext>,
-    cookie: Arc<Cookie>,
-    config: RpcConfig,
-    cancel: CancellationToken,
-) -> JoinHandle<()> {
-    let limits = limits(config.connections);
-    let app = router(context, cookie, config, NodeInfo::default(), cancel.clone());
-    http::serve("rpc", listener, app, limits, cancel)
 }
 
 /// Returns the server's limits, lowered to `connections` if given.
@@ -118,12 +99,10 @@ pub(crate) fn router(
     context: Arc<RpcContext>,
     cookie: Arc<Cookie>,
     config: RpcConfig,
-    node: NodeInfo,
     cancel: CancellationToken,
 ) -> Router {
     let server = Arc::new(Server {
         context,
-        node: Arc::new(node),
         cookie,
         users: config.users,
         hosts: HostPolicy::new(config.allowed_hosts),
@@ -233,24 +212,11 @@ fn wallet_name(path: &str) -> Result<Option<String>, (StatusCode, &'static str)>
         return Err((StatusCode::NOT_FOUND, text));
     };
     let text = "invalid wallet name: expected percent-encoded UTF-8";
-    let name = percent_decoded(name).ok_or((StatusCode::BAD_REQUEST, text))?;
-    Ok(Some(name))
-}
-
-fn percent_decoded(text: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&first, after)) = rest.split_first() {
-        rest = after;
-        if first != b'%' {
-            bytes.push(first);
-            continue;
-        }
-        let (digits, after) = rest.split_at_checked(2)?;
-        bytes.extend(hex::decode(digits).ok()?);
-        rest = after;
-    }
-    String::from_utf8(bytes).ok()
+    let name = percent_decode_str(name).decode_utf8();
+    Ok(Some(
+        name.map_err(|_| (StatusCode::BAD_REQUEST, text))?
+            .into_owned(),
+    ))
 }
 
 /// Runs the request on a blocking thread. A client disconnect drops this future, which cancels the
@@ -259,13 +225,11 @@ async fn run(server: &Server, wallet: Option<String>, permit: Permit, body: Byte
     let cancelled = server.cancel.child_token();
     let _ends_work = cancelled.clone().drop_guard();
     let context = Arc::clone(&server.context);
-    let node = Arc::clone(&server.node);
     let budget = Arc::clone(&server.budget);
     let runtime = Handle::current();
     let work = move |permit: &Permit| {
         let scope = RequestScope {
             context: &context,
-            node: &node,
             wallet: wallet.as_deref().map(|it| context.wallet.meant_name(it)),
             cancelled: &cancelled,
             runtime: &runtime,

@@ -16,7 +16,6 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use crate::http::Permit;
-use crate::rpc::NodeInfo;
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::methods;
@@ -72,7 +71,6 @@ struct Request {
 /// State shared by all JSON-RPC requests in one HTTP request.
 pub(crate) struct RequestScope<'a> {
     pub(crate) context: &'a Arc<RpcContext>,
-    pub(crate) node: &'a NodeInfo,
     /// The wallet name from the URL path.
     pub(crate) wallet: Option<&'a str>,
     /// Cancelled when the client disconnects or the node shuts down.
@@ -98,7 +96,6 @@ impl RequestScope<'_> {
     fn call<'a>(&'a self, args: &'a Arguments<'a>) -> Call<'a> {
         Call {
             context: self.context,
-            node: self.node,
             args,
             cancelled: self.cancelled,
             runtime: self.runtime,

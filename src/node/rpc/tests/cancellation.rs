@@ -31,7 +31,6 @@ fn assert_cancelled(node: &Node, name: &str, params: &Value) {
         Arguments::bind(method.params, params.clone(), || method.help()).expect("valid arguments");
     let call = Call {
         context: &node.context,
-        node: &crate::rpc::NodeInfo::default(),
         args: &args,
         cancelled: &gone,
         runtime: node.runtime.handle(),

@@ -15,7 +15,6 @@ mod wallet;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -27,7 +26,7 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, RpcUser};
+use super::{Cookie, NodeFile, RpcConfig, RpcContext, RpcUser};
 use crate::chain::SettableClock;
 use crate::chain::testing::TestChain;
 use crate::http::testing::{Response, exchange};
@@ -104,21 +103,16 @@ impl Node {
         let cookie = Arc::new(Cookie::create(dir.path()).expect("empty directory"));
         let stop = CancellationToken::new();
         let context = Arc::new(RpcContext {
-            chain: chain.handle().clone(),
-            mempool: mempool.handle().clone(),
             miner,
-            stratum: None,
-            network: None,
-            expects_peers: false,
-            wallet: WalletService::new(dir.path()),
-            long_polls: LongPolls::default(),
             stop: stop.clone(),
-            clock: chain.as_clock(),
-            started: Instant::now(),
             mock_time: Some(SettableClock::default()),
-            active: ActiveCalls::default(),
-            database: chain.dir.path().to_owned(),
-            set_debug_log: |_, _| {},
+            ..RpcContext::offline(
+                chain.handle().clone(),
+                mempool.handle().clone(),
+                WalletService::new(dir.path()),
+                chain.as_clock(),
+                chain.dir.path().to_owned(),
+            )
         });
         let listener = runtime
             .block_on(TcpListener::bind("127.0.0.1:0"))
@@ -126,11 +120,11 @@ impl Node {
         let address = listener.local_addr().expect("bound listener");
         let inside = runtime.enter();
         let config = RpcConfig {
-            connections: None,
             allowed_hosts: vec!["node".to_owned()],
             users,
         };
-        let server = super::serve(listener, Arc::clone(&context), cookie, config, stop.clone());
+        let app = super::router(Arc::clone(&context), cookie, config, stop.clone());
+        let server = crate::http::serve("rpc", listener, app, super::limits(None), stop.clone());
         NodeFile {
             pid: std::process::id(),
             rpc: address,

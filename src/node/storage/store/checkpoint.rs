@@ -31,7 +31,7 @@ impl Store {
         self.db.enable_file_deletions()?;
         copied.map_err(|source| StorageError::Io {
             path: dir.to_owned(),
-            source,
+            reason: source.to_string(),
         })
     }
 }

@@ -90,7 +90,7 @@ impl Store {
     pub fn open(path: &Path, id: &ChainId, spec: &str) -> Result<Self, StorageError> {
         std::fs::create_dir_all(path).map_err(|source| StorageError::Io {
             path: path.to_owned(),
-            source,
+            reason: source.to_string(),
         })?;
         let mut options = database_options();
         let write_buffers = Some(WriteBuffers::install(&mut options));

@@ -22,7 +22,7 @@ pub(super) const GET_NODE_INFO: Method = Method {
 };
 
 fn getnodeinfo(call: &Call<'_>) -> RpcResult {
-    let (node, spec) = (call.node, call.context.spec());
+    let (node, spec) = (call.context, call.context.spec());
     let time = SystemTime::now().duration_since(UNIX_EPOCH);
     let miner = call.context.miner.as_ref();
     let auto = miner.map(MinerHandle::auto_mining).unwrap_or_default();

@@ -276,7 +276,6 @@ fn rejected(error: &RejectError) -> RpcError {
                 ),
             );
         }
-        RejectClass::Storage => code::DATABASE_ERROR,
         RejectClass::Stopped => code::MISC_ERROR,
         RejectClass::Invalid | RejectClass::Conflict | RejectClass::NotNow => code::VERIFY_REJECTED,
     };

@@ -122,7 +122,7 @@ fn reorg_is_one_tip_change_and_keeps_transactions_at_their_heights() {
         [Some(101), Some(102)]
     );
     let events = std::iter::from_fn(|| events.try_next());
-    let changes = events.filter_map(|event| match &*event.unwrap().1 {
+    let changes = events.filter_map(|event| match &*event.unwrap().event {
         Event::Chain(ChainEvent::Reorg {
             disconnected,
             connected,

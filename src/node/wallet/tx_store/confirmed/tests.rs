@@ -140,7 +140,6 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
     itertools::assert_equal(tables.coins_at(low..=high), within);
     let mined = such(&|coin| coin.is_coinbase && coin.height >= low);
     itertools::assert_equal(tables.coins_mined_at(low..), mined);
-    itertools::assert_equal(tables.nonzero_coins(), such(&|it| it.value > Amount::ZERO));
     let mut by_origin = such(&|it| it.value > Amount::ZERO);
     by_origin.sort_by_key(|(point, coin)| (origin(list, point.txid), !coin.is_coinbase));
     itertools::assert_equal(tables.coins_by_origin(), by_origin);
