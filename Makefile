@@ -158,7 +158,7 @@ check-macos: #- Type-check the program for macOS on Apple silicon
 	  --target-dir "$(CARGO_TARGET_DIR)/macos"
 
 test-all: ## Run `make test` and all other suites, the calibration, the check for macOS, and 5 s of fuzzing per target
-	@deploy/setup tests
+	@deploy/setup tests helm
 	$(MAKE) test WHOLE=1
 	$(MAKE) --jobs 1 $(addprefix test-,$(FURTHER_SUITES))
 	$(MAKE) test-long
@@ -170,7 +170,7 @@ test-all: ## Run `make test` and all other suites, the calibration, the check fo
 	$(MAKE) fuzz SECONDS=5
 
 test-containers: dist #- Test the image alone and under Compose, the Helm chart and the Debian package; needs Docker
-	@deploy/setup tests kubernetes clients
+	@deploy/setup tests helm kubernetes clients
 	$(NEXTEST) --run-ignored all --no-capture --test containers $(ARGS)
 
 compat: ## Check the documented names, and the stored data of every release (docs/compatibility.md)
@@ -330,7 +330,7 @@ lint-scripts: #- Lint shell, Python and JavaScript files with ShellCheck, Ruff, 
 
 lint-workflows: #- Check the GitHub workflows with actionlint
 	@deploy/setup shellcheck actionlint
-	@if command -v actionlint > /dev/null; then actionlint .github/workflows/*.yml; else echo "skipped: actionlint is not installed"; fi
+	actionlint .github/workflows/*.yml
 
 docker: ## Build the image, on Linux from the binary of `make run`; BUILDER_IMAGE and RUNTIME_IMAGE override the base images
 	deploy/image

@@ -29,7 +29,7 @@ jobs:
           rustup toolchain install "$version" --profile minimal
           rustup default "$version"
 
-      # With micromamba, deploy/setup installs its tools instead of compiling or skipping them.
+      # deploy/setup takes most linters from conda-forge.
       - name: Install micromamba
         run: |
           "$CONDA/bin/conda" create --quiet --yes --prefix "$RUNNER_TEMP/conda" \
