@@ -88,11 +88,6 @@ bench-sim: #- Measure the simulator's speed, memory, and agreement with theory a
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench simulator
 
-bench-peers: #- Time the simulator against the checkouts in QUARRY_SIMBLOCK and QUARRY_MININGSIMULATION (needs javac and g++), and the older binary QUARRY_BEFORE
-	@deploy/setup
-	$(CARGO) build --release --locked
-	python3 -B benches/peers/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry"
-
 bench-dashboard: #- Time blocks from being found to being on the dashboard; NODES (8), HISTORY (0), BLOCKS (60); KBITS times its loading
 	@deploy/setup browser
 	$(CARGO) build --release --locked

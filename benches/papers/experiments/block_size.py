@@ -67,7 +67,5 @@ def run(runner: Runner) -> Section:
             removes that difference. The stale rate divided by the delay's fraction of the interval is then
             {PUBLISHED_RATES[one] * 600 / PUBLISHED_DELAYS[one]:.2f} in theirs, and {rates["10m"][one].value * 600 / delays["10m"][one]:.2f}
             here. The cause of the remaining difference is not known.""",
-            """`make bench-peers` compares the delays of this scenario with those of SimBlock, which
-            [queues transfers differently](reference/model.md#bandwidth).""",
         ],
     )
