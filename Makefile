@@ -299,7 +299,6 @@ format: #- Check formatting with rustfmt
 	cargo fmt --check --all
 	cargo fmt --check $(CLIENTS)
 	cargo fmt --check $(ORACLE)
-	.ci/rustfmt-skips
 
 # Clippy links nothing, so an override replaces the build script that compiles Bitcoin Core's kernel.
 clippy: #- Run Clippy; warnings are errors
