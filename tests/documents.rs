@@ -292,3 +292,9 @@ fn readme_names_the_version() {
     let sentence = format!("This is version {},", env!("CARGO_PKG_VERSION"));
     assert!(read("README.md").contains(&sentence), "{sentence}");
 }
+
+#[test]
+fn readme_names_the_rust_version() {
+    let phrase = format!("Rust {} or newer", env!("CARGO_PKG_RUST_VERSION"));
+    assert!(read("README.md").contains(&phrase), "{phrase}");
+}

@@ -11,7 +11,7 @@ unset RUSTC_WRAPPER ROCKSDB_LIB_DIR ROCKSDB_STATIC
 export XDG_CACHE_HOME="$scratch/a \"cache\"" CARGO_TARGET_DIR=$scratch/target
 cd "$scratch"
 mkdir .cargo deploy src
-cp "$root/.cargo/config.toml" .cargo/
+cp "$root"/.cargo/{config,rocksdb}.toml .cargo/
 cp "$root/deploy/rocksdb" deploy/
 
 version=$(sed -n 's/^librocksdb-sys = { version = "=\([^"]*\)".*/\1/p' "$root/Cargo.toml")
@@ -31,6 +31,8 @@ fill_cache() {
     mkdir -p "$cache" && touch "$cache/librocksdb.a"
 }
 
+check "config.toml includes only strings, which a Cargo older than 1.93 can parse" \
+    grep -qxE 'include = \[("[^"]+"(, )?)+]' .cargo/config.toml
 check "without make, Cargo compiles the sources" links sources
 fill_cache
 quietly deploy/rocksdb --env
@@ -49,5 +51,5 @@ mv "$XDG_CACHE_HOME" moved
 XDG_CACHE_HOME=$scratch/moved
 deploy/rocksdb
 check "make follows a cache that was moved" links "$(deploy/rocksdb --dir)"
-sed -i "s/$version/99.0.0/" .cargo/config.toml Cargo.toml
+sed -i "s/$version/99.0.0/" .cargo/rocksdb.toml Cargo.toml
 check "the library of another version is not linked" links sources
