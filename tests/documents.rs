@@ -298,3 +298,9 @@ fn readme_names_the_rust_version() {
     let phrase = format!("Rust {} or newer", env!("CARGO_PKG_RUST_VERSION"));
     assert!(read("README.md").contains(&phrase), "{phrase}");
 }
+
+#[test]
+fn changelog_has_a_section_for_the_version() {
+    let heading = format!("\n## {}\n", env!("CARGO_PKG_VERSION"));
+    assert!(read("CHANGELOG.md").contains(&heading), "{heading}");
+}

@@ -7,7 +7,7 @@ from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGES = ("README.md", ".github/*.md", "docs/**/*.md", "examples/*/*.md", "tests/*.md")
+PAGES = ("*.md", ".github/*.md", "docs/**/*.md", "examples/*/*.md", "tests/*.md")
 
 
 def prose(page: Path) -> str:
