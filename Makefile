@@ -308,7 +308,7 @@ clippy: #- Run Clippy; warnings are errors
 	  --config "target.$$(rustc --print host-tuple).'libbitcoinkernel.a'.rustc-link-lib=[]" -- -D warnings
 	cargo clippy --release --locked --all-targets $(CLIENTS) -- -D warnings
 
-doc: #- Build the API documentation; warnings are errors
+doc: #- Build the crates' documentation; warnings are errors
 	@deploy/setup
 	RUSTDOCFLAGS="-D warnings" $(TEST_CARGO) doc $(TEST_BUILD) --no-deps --document-private-items
 
