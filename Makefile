@@ -175,7 +175,7 @@ test-containers: dist #- Test the image alone and under Compose, the Helm chart 
 
 compat: ## Check the documented names, and the stored data of every release (docs/compatibility.md)
 	@deploy/setup runner
-	$(NEXTEST) --lib --test cli compat::
+	$(NEXTEST) --test cli compat::
 
 oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
 	@deploy/setup oracle
