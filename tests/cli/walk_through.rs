@@ -180,7 +180,7 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
     .fails(2, &["--address"]);
     drop(node);
 
-    let last = regtest(&["m", "1", "--address", other]).ok();
+    let last = regtest(&["mi", "1", "--address", other]).ok();
     hashes.push(last);
     let printed = regtest(&["print-blockchain"]).ok();
     let mut printed: Vec<_> = printed.lines().collect();

@@ -54,8 +54,6 @@ pub(crate) enum ClassCommand {
     /// Let any number of students share one IP address
     LiftAddressLimit,
     /// Admit no new student
-    // Without the alias, `l` would also be a prefix of `list`.
-    #[command(alias = "l")]
     Lock,
     /// Admit new students again
     Unlock,

@@ -83,14 +83,7 @@ impl Args {
         if arguments.len() == 1 || arguments.iter().any(|word| word == "-h") {
             command = short_help::apply(command);
         }
-        let mut matches = command.try_get_matches_from_mut(&arguments);
-        if let Some(again) = matches
-            .as_ref()
-            .err()
-            .and_then(|it| normalise::with_help(it, &arguments))
-        {
-            matches = command.try_get_matches_from_mut(again);
-        }
+        let matches = command.try_get_matches_from_mut(&arguments);
         let mut matches = matches.map_err(|error| {
             let help = suggestions::help_if_no_command(&error, &arguments, &mut command);
             help.unwrap_or_else(|| suggestions::improve(error, &command))
@@ -210,12 +203,10 @@ pub(crate) enum Command {
         yes: bool,
     },
     /// Run a network of nodes on this machine; partition or reconnect it
-    // Without the aliases, these prefixes would also match `network-key`.
-    #[command(aliases = ["n", "ne", "net", "netw", "netwo", "networ"], after_help = examples::NETWORK)]
+    #[command(after_help = examples::NETWORK)]
     Network(NetworkArgs),
     /// Mine blocks on demand, with or without a running node
-    // Without the alias, `m` would also be a prefix of `man`.
-    #[command(alias = "m", after_help = examples::MINE)]
+    #[command(after_help = examples::MINE)]
     Mine(MineArgs),
     /// Pay an address from the regtest faucet, and confirm the payment
     #[command(after_help = examples::FAUCET)]
@@ -260,15 +251,13 @@ pub(crate) enum Command {
     #[command(after_help = examples::BENCH_MINER)]
     BenchMiner(BenchMinerArgs),
     /// Check the data directory for problems and suggest fixes
-    // Without the aliases, these would also be prefixes of `down`.
-    #[command(aliases = ["d", "do"], after_help = examples::DOCTOR)]
+    #[command(after_help = examples::DOCTOR)]
     Doctor,
     /// Show the chain spec, or change the default network
     #[command(subcommand, after_help = examples::CHAIN)]
     Chain(ChainCommand),
     /// Restore a wallet from its recovery phrase (prompted for, or read from standard input)
-    // Without the alias, `res` would also be a prefix of `reset`.
-    #[command(alias = "res", after_help = examples::RESTORE_WALLET)]
+    #[command(after_help = examples::RESTORE_WALLET)]
     RestoreWallet(RestoreArgs),
     /// List payments, show the recovery phrase, change the passphrase, or merge small outputs
     #[command(subcommand, after_help = examples::WALLET)]
@@ -277,8 +266,7 @@ pub(crate) enum Command {
     #[command(subcommand, after_help = examples::NETWORK_KEY)]
     NetworkKey(NetworkKeyCommand),
     /// Exit with status 0 if the node responds (for container health checks)
-    // Without the alias, `hea` would also match the hidden `heal` command.
-    #[command(alias = "hea", after_help = examples::HEALTH)]
+    #[command(after_help = examples::HEALTH)]
     Health,
     /// Print a shell completion script
     #[command(after_help = "Example:\n  source <(quarry completions bash)")]

@@ -132,8 +132,6 @@ pub(crate) enum NetworkCommand {
     /// Show the nodes of the running network, and the dashboard's URL
     Status,
     /// Partition the network, so that the chain forks
-    // Without the alias, `c` would also be a prefix of `class`.
-    #[command(alias = "c")]
     #[command(after_help = "Examples:\n  quarry network cut\n  quarry network cut 1,2 3-5")]
     Cut {
         /// Groups of nodes, such as 1,2 or 3-5; the remaining nodes form one more [default: halves]
@@ -155,8 +153,6 @@ pub(crate) enum NetworkCommand {
         nodes: Option<usize>,
     },
     /// Change the link between two nodes, in both directions
-    // Without the alias, `l` would also be a prefix of `lesson`.
-    #[command(alias = "l")]
     #[command(after_help = "Example:\n  quarry network link 1 2 --latency 200ms --bandwidth 1mbit")]
     Link(LinkArgs),
     /// Set each node's percentage of the hash rate
@@ -180,8 +176,6 @@ pub(crate) enum NetworkCommand {
     /// Pause continuous mining
     Pause,
     /// Resume continuous mining
-    // Without the aliases, these would also be prefixes of `restart`.
-    #[command(aliases = ["re", "res"])]
     Resume,
     /// Pause or resume the time of a simulation, or change its speed
     #[command(after_help = "Examples:\n  quarry network speed 600\n  quarry network speed pause")]
@@ -209,8 +203,6 @@ pub(crate) enum NetworkCommand {
     )]
     Pay(PayArgs),
     /// Add a node
-    // Without the alias, `a` would also be a prefix of `attach`.
-    #[command(alias = "a")]
     Add,
     /// Shut one node down
     Stop {
@@ -244,6 +236,8 @@ pub(crate) enum NetworkCommand {
         words: Vec<OsString>,
     },
     /// Continue a lesson with its next step
+    // clap also matches prefixes against the hidden `node`.
+    #[command(alias = "n")]
     Next,
     /// Start the running lesson or scenario again, on a new chain
     Restart,
@@ -288,8 +282,7 @@ pub(crate) enum NetworkCommand {
         name: Option<String>,
     },
     /// Run one supervised node: like `up`, but stops when standard input closes
-    // Without the alias, `n` would also be a prefix of `next`.
-    #[command(hide = true, alias = "n")]
+    #[command(hide = true)]
     Node(Box<UpArgs>),
 }
 

@@ -87,16 +87,6 @@ pub(super) fn without_network_up(mut arguments: Vec<OsString>, command: &Command
     arguments
 }
 
-/// Spells out an ambiguous command `h` as `help`, to which clap cannot add an alias.
-pub(super) fn with_help(error: &Error, arguments: &[OsString]) -> Option<Vec<OsString>> {
-    let typed = error.get(ContextKind::InvalidSubcommand)?.to_string();
-    let mut arguments = arguments.to_vec();
-    *arguments
-        .iter_mut()
-        .rfind(|word| **word == "h" && typed == "h")? = "help".into();
-    Some(arguments)
-}
-
 /// Names the first input that is not UTF-8, which clap's error does not. Its value may be a secret.
 fn name_of_non_utf8(arguments: &[OsString], variables: &[(OsString, OsString)]) -> Option<String> {
     let mut numbered = arguments.iter().enumerate().skip(1);

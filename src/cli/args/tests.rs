@@ -36,23 +36,19 @@ fn commands_match_by_name_prefix_or_letter() {
             "Send",
         ),
         (vec!["u"], "Up"),
-        (vec!["m", "5"], "Mine"),
+        (vec!["mi", "5"], "Mine"),
         (vec!["st"], "Status"),
         (vec!["sto"], "Stop"),
         (vec!["im", "file"], "ImportBlocks"),
         (vec!["ch", "show"], "Chain"),
-        (vec!["hea"], "Health"),
+        (vec!["healt"], "Health"),
         (vec!["network"], "Network"),
     ] {
         assert_eq!(name(&words), command, "{words:?}");
     }
-    for end in 1..="network".len() {
-        let prefix = &"network"[..end];
-        assert_eq!(name(&[prefix, "cut"]), "Network", "{prefix}");
-    }
     assert_eq!(name(&["network-k", "new"]), "NetworkKey");
     assert!(
-        Args::try_parse_from(["quarry", "res"]).is_ok(),
+        Args::try_parse_from(["quarry", "rest"]).is_ok(),
         "the prefix matches only restore-wallet"
     );
     assert!(
@@ -62,13 +58,15 @@ fn commands_match_by_name_prefix_or_letter() {
 }
 
 #[test]
-fn h_stays_help_beside_other_commands_with_that_letter() {
-    let shown = |word| Args::read(["quarry", "wallet", word].map(OsString::from)).unwrap_err();
-    assert_eq!(shown("h").exit_code(), 0);
-    assert_eq!(shown("h").to_string(), shown("help").to_string());
+fn hidden_command_does_not_take_the_prefix_of_a_visible_one() {
+    let args = Args::read(["quarry", "network", "n"].map(OsString::from)).unwrap();
+    let Command::Network(network) = args.command else {
+        panic!("network")
+    };
+    assert!(matches!(network.command, Some(NetworkCommand::Next)));
 }
 
-/// Suggestions omit aliases such as `n` and `ne`, and include nested commands and RPC methods.
+/// Suggestions omit aliases such as `st`, and include nested commands and RPC methods.
 #[test]
 fn mistyped_command_gets_a_suggestion() {
     let error_text = |words: &[&str]| {
@@ -79,12 +77,14 @@ fn mistyped_command_gets_a_suggestion() {
     };
     let mistyped = error_text(&["netwrok"]);
     assert!(mistyped.contains("'network'"), "{mistyped}");
-    for alias in ["'n'", "'ne'", "'net'", "'netw'", "'netwo'", "'networ'"] {
-        assert!(!mistyped.contains(alias), "{mistyped}");
-    }
+    let mistyped = error_text(&["stp"]);
+    assert!(
+        mistyped.contains("'stop'") && !mistyped.contains("'st'"),
+        "{mistyped}"
+    );
     let missing = error_text(&["--json"]);
     assert!(
-        missing.contains("'--help'") && !missing.contains("hea,"),
+        missing.contains("'--help'") && !missing.contains(" st,"),
         "{missing}"
     );
     for (word, line) in [
@@ -98,13 +98,8 @@ fn mistyped_command_gets_a_suggestion() {
         let error_text = error_text(&[word]);
         assert!(error_text.contains(line), "{error_text}");
     }
-    for prefix in ["hea", "healt"] {
-        let args = Args::read(["quarry", prefix].map(Into::into));
-        assert!(matches!(
-            args.expect("unambiguous prefix").command,
-            Command::Health
-        ));
-    }
+    let args = Args::read(["quarry", "healt"].map(Into::into)).expect("unambiguous prefix");
+    assert!(matches!(args.command, Command::Health));
     assert!(!error_text(&["nonsense"]).contains("did you mean '"));
 }
 
