@@ -7,66 +7,55 @@ use std::path::Path;
 use quarry_core::util::input::{expand_home, trim};
 
 use super::network::NetworkCommand;
-use super::{Args, Command};
+use super::{Args, Command, normalise};
 
-/// Splits `--flag=value` after the equals sign. Any other argument is all value.
-fn split(argument: &str) -> (&str, &str) {
-    let equals = argument.find('=').filter(|_| argument.starts_with("--"));
-    argument.split_at(equals.map_or(0, |at| at + 1))
-}
+/// The flags in whose values blanks may count. The code that reads such a value knows what is stored,
+/// and trims it if that is right. The same holds for the parameters of `rpc`.
+const EXACT_FLAGS: [&str; 4] = ["--id", "--message", "--rpc-password", "--wallet"];
 
-/// Trims each argument, unless it is the path of an existing file, or a value that would become a flag.
-fn trimmed(arguments: &[OsString]) -> Vec<OsString> {
+/// Trims an argument, unless it is the path of an existing file, or a value that would become a flag.
+fn trim_one(argument: &str) -> String {
     let exists = |value: &str| expand_home(Path::new(value), Path::new("")).exists();
-    let becomes_flag = |text: &str| !text.starts_with('-') && trim(text).starts_with('-');
-    let trim_one = |argument: &OsString| match argument.to_str().map(split) {
-        Some(("", value)) if becomes_flag(value) => argument.clone(),
-        Some((flag, value)) if trim(value) != value && !exists(value) => {
-            [flag, trim(value)].concat().into()
+    match argument.split_once('=') {
+        Some((flag, value)) if flag.starts_with("--") => {
+            let is_exact = trim(value) == value || EXACT_FLAGS.contains(&flag) || exists(value);
+            format!("{flag}={}", if is_exact { value } else { trim(value) })
         }
-        _ => argument.clone(),
-    };
-    arguments.iter().map(trim_one).collect()
-}
-
-/// The values in which blanks may count. Their users know what is stored, and trim them if that is
-/// right.
-fn exact_values(args: &Args) -> Vec<&String> {
-    let of_command = match &args.command {
-        Command::InitBlockchain(init) => init.message.as_slice(),
-        Command::Rpc(rpc) => &rpc.params,
-        Command::Send(send) => send.id.as_slice(),
-        Command::Up(up) => up.settings.rpc_password.as_slice(),
-        _ => &[],
-    };
-    args.global.wallet.iter().chain(of_command).collect()
-}
-
-/// Calls `parse` with the arguments trimmed, apart from those that are [`exact_values`].
-pub(super) fn parse_trimmed(
-    typed: &[OsString],
-    parse: fn(Vec<OsString>) -> Result<Args, clap::Error>,
-) -> Result<Args, clap::Error> {
-    let mut arguments = trimmed(typed);
-    let mut args = parse(arguments.clone())?;
-    // Only the parser knows which value an argument is, so each changed one is tried as typed.
-    for (at, original) in typed.iter().enumerate() {
-        if arguments[at] == *original {
-            continue;
-        }
-        let plain = std::mem::replace(&mut arguments[at], original.clone());
-        match parse(arguments.clone()) {
-            Ok(exact) if exact_values(&exact) != exact_values(&args) => args = exact,
-            _ => arguments[at] = plain,
+        _ => {
+            let plain = trim(argument);
+            let becomes_flag = !argument.starts_with('-') && plain.starts_with('-');
+            let is_exact = plain == argument || becomes_flag || exists(argument);
+            if is_exact { argument } else { plain }.to_owned()
         }
     }
-    // They end the command line, and the command that gets them trims them.
+}
+
+/// Trims the arguments of `command`, apart from the values in which blanks may count.
+pub(super) fn trimmed(typed: &[OsString], command: &clap::Command) -> Vec<OsString> {
+    let mut arguments: Vec<OsString> = Vec::new();
+    for word in typed {
+        let follows = |flag: &&str| arguments.last().is_some_and(|last| last == flag);
+        let text = word.to_str().filter(|_| !EXACT_FLAGS.iter().any(follows));
+        arguments.push(text.map_or_else(|| word.clone(), |text| trim_one(text).into()));
+    }
+    if let [name, _method, params @ ..] = &normalise::operands(&arguments, command)[..]
+        && arguments[*name] == "rpc"
+    {
+        for at in params {
+            arguments[*at].clone_from(&typed[*at]);
+        }
+    }
+    arguments
+}
+
+/// Restores the words of `network exec`, which end the command line. The command that gets them trims
+/// them.
+pub(super) fn restore_exec_words(args: &mut Args, typed: &[OsString]) {
     if let Command::Network(network) = &mut args.command
         && let Some(NetworkCommand::Exec { words, .. }) = &mut network.command
     {
         *words = typed[typed.len() - words.len()..].to_vec();
     }
-    Ok(args)
 }
 
 #[cfg(test)]
@@ -75,6 +64,17 @@ mod tests {
 
     fn read(words: &[&str]) -> Args {
         Args::read(["quarry"].iter().chain(words).map(OsString::from)).unwrap()
+    }
+
+    fn exact_values(args: &Args) -> Vec<&String> {
+        let of_command = match &args.command {
+            Command::InitBlockchain(init) => init.message.as_slice(),
+            Command::Rpc(rpc) => &rpc.params,
+            Command::Send(send) => send.id.as_slice(),
+            Command::Up(up) => up.settings.rpc_password.as_slice(),
+            _ => &[],
+        };
+        args.global.wallet.iter().chain(of_command).collect()
     }
 
     #[test]
@@ -113,10 +113,26 @@ mod tests {
                 "rpc echo\r 7\r 7 --wallet 7\t --wait=7",
                 &["7\t", "7\r", "7"],
             ),
+            ("--chain rpc rpc\r --wait echo\r a\t -1\r", &["a\t", "-1"]),
+            ("rpc --named\r echo -- --a\t", &["--a\t"]),
+            ("up --rpc-password\r -p\t", &["-p\t"]),
+            ("init-blockchain --address A --message=m\t", &["m\t"]),
         ] {
             let args = read(&line.split(' ').collect::<Vec<_>>());
             assert_eq!(exact_values(&args), expected, "{line:?}");
         }
+    }
+
+    #[test]
+    fn exec_passes_its_words_on_as_typed() {
+        let args = read(&["network", "exec\r", "1\r", "rpc", "echo", "p "]);
+        let Command::Network(network) = args.command else {
+            panic!("network")
+        };
+        let Some(NetworkCommand::Exec { words, .. }) = network.command else {
+            panic!("exec")
+        };
+        assert_eq!(words, ["rpc", "echo", "p "]);
     }
 
     #[test]

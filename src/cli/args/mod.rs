@@ -71,14 +71,10 @@ impl Args {
     /// A usage error, or the help or version text to print instead of running a command.
     pub(crate) fn read(arguments: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let typed: Vec<OsString> = arguments.into_iter().collect();
-        blanks::parse_trimmed(&typed, Self::read_exactly)
-    }
-
-    fn read_exactly(arguments: Vec<OsString>) -> Result<Self, clap::Error> {
         let command = normalise::values(Self::command());
         let command = help::grouped(help::with_fixed_usage(command));
         let mut command = suggestions::add_hidden_heal(command);
-        let arguments = normalise::core_spellings(arguments);
+        let arguments = normalise::core_spellings(blanks::trimmed(&typed, &command));
         let arguments = normalise::without_network_up(arguments, &command);
         if arguments.len() == 1 || arguments.iter().any(|word| word == "-h") {
             command = short_help::apply(command);
@@ -92,8 +88,9 @@ impl Args {
             return Err(error);
         }
         let warnings = ignored::warnings(&command, &matches);
-        let args =
+        let mut args =
             Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
+        blanks::restore_exec_words(&mut args, &typed);
         Ok(Self { warnings, ..args })
     }
 }

@@ -63,26 +63,44 @@ pub(super) fn core_spellings(mut arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
+/// Returns the positions of the arguments that are neither flags nor their values. The first is the
+/// name of a subcommand. The flags of the commands below that one are not known here.
+pub(super) fn operands(arguments: &[OsString], command: &Command) -> Vec<usize> {
+    let mut found: Vec<usize> = Vec::new();
+    let mut words = arguments.iter().enumerate().skip(1);
+    while let Some((at, word)) = words.next() {
+        let word = word.to_string_lossy();
+        if word == "--" {
+            found.extend(at + 1..arguments.len());
+            break;
+        } else if let Some(flag) = word.strip_prefix("--") {
+            let name = found.first().map(|at| &arguments[*at]);
+            let below = name.and_then(|name| command.find_subcommand(name));
+            let commands = below.into_iter().chain([command]);
+            let mut flags = commands.flat_map(Command::get_arguments);
+            if flags.any(|arg| takes_next_word(arg, flag)) {
+                words.next();
+            }
+        } else if !word.starts_with('-') {
+            found.push(at);
+        }
+    }
+    found
+}
+
+/// Whether `--flag` names `arg`, and the next argument is its value.
+fn takes_next_word(arg: &Arg, flag: &str) -> bool {
+    let names = arg.get_long_and_visible_aliases().unwrap_or_default();
+    names.contains(&flag) && arg.get_action().takes_values() && !arg.is_require_equals_set()
+}
+
 /// Reads `network up` as `network`, whose flags may then follow.
 pub(super) fn without_network_up(mut arguments: Vec<OsString>, command: &Command) -> Vec<OsString> {
-    let follows_network = |at: usize| {
-        // Parsing takes a moment, and every start of a node has this word.
-        let before = &arguments[..at];
-        before
-            .iter()
-            .any(|word| word.to_str().is_some_and(|it| "network".starts_with(it)))
-            && command
-                .clone()
-                .try_get_matches_from(before)
-                .is_ok_and(|found| {
-                    found
-                        .subcommand_matches("network")
-                        .is_some_and(|it| it.subcommand().is_none())
-                })
-    };
-    if let Some(at) = (2..arguments.len()).find(|at| arguments[*at] == "up" && follows_network(*at))
+    if let [first, second, ..] = operands(&arguments, command)[..]
+        && arguments[first] == "network"
+        && arguments[second] == "up"
     {
-        arguments.remove(at);
+        arguments.remove(second);
     }
     arguments
 }

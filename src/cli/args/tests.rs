@@ -66,6 +66,18 @@ fn hidden_command_does_not_take_the_prefix_of_a_visible_one() {
     assert!(matches!(network.command, Some(NetworkCommand::Next)));
 }
 
+#[test]
+fn up_after_network_is_ignored_unless_it_is_a_value() {
+    let read = |line: &str| format!("{:?}", Args::read(line.split(' ').map(Into::into)).unwrap());
+    assert_eq!(
+        read("quarry --datadir up network --num-nodes 2 --fresh up -d"),
+        read("quarry --datadir up network --num-nodes 2 --fresh -d")
+    );
+    for line in ["quarry network --scenario up", "quarry network lesson up"] {
+        assert!(read(line).contains("Some(\"up\")"), "{line}");
+    }
+}
+
 /// Suggestions omit aliases such as `st`, and include nested commands and RPC methods.
 #[test]
 fn mistyped_command_gets_a_suggestion() {
