@@ -123,7 +123,7 @@ fn lines_of(input: impl Read) -> CliResult<Vec<String>> {
             "standard input has more than {MAX_STDIN} bytes, the size limit of an RPC request"
         )));
     }
-    let text = Zeroizing::new(decode_text(&bytes).or_fail_to("read standard input")?);
+    let text = decode_text(&bytes).or_fail_to("read standard input")?;
     Ok(text.lines().map(str::to_owned).collect())
 }
 

@@ -93,7 +93,7 @@ pub(super) fn read(prompt: &str) -> io::Result<Zeroizing<String>> {
                 }
             }
             None if is_entered => {
-                let words = count_words(&Zeroizing::new(input::decode_text(&typed)?));
+                let words = count_words(&input::decode_text(&typed)?);
                 if is_complete(words, asked_at) {
                     break;
                 }
@@ -106,7 +106,7 @@ pub(super) fn read(prompt: &str) -> io::Result<Zeroizing<String>> {
             None => {}
         }
     }
-    input::decode_text(&typed).map(Zeroizing::new)
+    input::decode_text(&typed)
 }
 
 /// Erases bytes from the end of the current line.

@@ -110,6 +110,10 @@ pub fn expand_home(path: &Path, base: &Path) -> PathBuf {
 /// # Errors
 /// The file is unreadable, too large or not text. The error does not include the path.
 pub fn read_text(path: &Path, max_bytes: u64) -> io::Result<String> {
+    // A browser has no files. This keeps the tables of encoding_rs out of the playground.
+    if cfg!(target_family = "wasm") {
+        return Err(io::Error::other("a browser cannot open files"));
+    }
     // Check before opening, because opening a pipe blocks until it has a writer.
     if !fs::metadata(path)?.is_file() {
         return Err(invalid("not a regular file".to_owned()));
@@ -118,8 +122,8 @@ pub fn read_text(path: &Path, max_bytes: u64) -> io::Result<String> {
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
-/// Reads and decodes at most `max_bytes` of text, and leaves no copy of it in freed memory. Line
-/// endings are kept.
+/// Reads and decodes at most `max_bytes` of text, and leaves no copy of valid text in freed memory.
+/// Line endings are kept.
 ///
 /// # Errors
 /// The input is unreadable, too large or not text.
@@ -131,35 +135,25 @@ pub fn read_stream(input: impl Read, max_bytes: u64) -> io::Result<Zeroizing<Str
         let kib = max_bytes >> 10;
         return Err(invalid(format!("the file is larger than {kib} KiB")));
     }
-    decode_text(&bytes).map(Zeroizing::new)
+    decode_text(&bytes)
 }
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark as PowerShell's `>` writes it. The mark is
-/// removed.
+/// removed. Valid text is allocated only once, so it leaves no copy in freed memory.
 ///
 /// # Errors
 /// The bytes are in another encoding.
-pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
-    let (rest, unit): (_, fn([u8; 2]) -> u16) = match bytes {
-        [0xff, 0xfe, rest @ ..] => (rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => (rest, u16::from_be_bytes),
-        _ => {
-            let text = str::from_utf8(bytes).map_err(|error| {
-                let before = bytes.iter().take(error.valid_up_to());
-                let line = before.filter(|byte| **byte == b'\n').count() + 1;
-                invalid(format!("line {line} is not UTF-8: save the file as UTF-8"))
-            })?;
-            return Ok(text.strip_prefix(BOM).unwrap_or(text).to_owned());
-        }
-    };
-    let broken = || invalid("the text is not valid UTF-16: save the file as UTF-8".to_owned());
-    let (pairs, []) = rest.as_chunks::<2>() else {
-        return Err(broken());
-    };
-    // A code unit takes at most three bytes in UTF-8, so the text is never reallocated.
-    let mut text = String::with_capacity(pairs.len() * 3);
-    for c in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        text.push(c.map_err(|_| broken())?);
+pub fn decode_text(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
+    let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    let text = Zeroizing::new(text.into_owned());
+    if is_malformed {
+        let valid = text
+            .chars()
+            .take_while(|c| *c != char::REPLACEMENT_CHARACTER);
+        let (line, name) = (valid.filter(|c| *c == '\n').count() + 1, encoding.name());
+        return Err(invalid(format!(
+            "line {line} is not {name}: save the file as UTF-8"
+        )));
     }
     Ok(text)
 }
@@ -298,6 +292,9 @@ mod tests {
         }
         assert!(read(b"a\n\xe9").is_err_and(|error| error.contains("line 2 is not UTF-8")));
         assert!(read(b"\xff\xfea").is_err_and(|error| error.contains("UTF-16")));
+        let lone_surrogate = read(b"\xff\xfe\n\0\0\xd8a\0");
+        assert!(lone_surrogate.is_err_and(|error| error.contains("line 2 is not UTF-16")));
+        assert_eq!(read("\u{fffd}".as_bytes()).as_deref(), Ok("\u{fffd}"));
         assert!(read(&[b'a'; 1025]).is_err_and(|error| error.contains("1 KiB")));
     }
 
