@@ -231,12 +231,10 @@ fn bad_override_is_named_instead_of_a_line() {
 fn errors_name_the_line_and_column() {
     let cases = [
         ("title = \"é\" ^x", "expected newline"),
-        ("title =^\u{a0}\"t\"", "the line has the character U+00A0"),
         (
             "[[step]]\naction = 'pay'\nfrom = 1\nto = 2\namount = 1\nlabel = 'a'\n[[step]]\naction = 'pay'\nfrom = 2\nto = 1\namount = 1\ndouble_spend = ^'a'",
             "only node 1",
         ),
-        ("title = ^\"one\nand two\"", "does not end on its line"),
         ("[network^", "`]`"),
         ("[network]\n^latncy = \"1ms\"", "unknown key `latncy`"),
         ("[^netwrok]", "unknown key `netwrok`"),
@@ -482,24 +480,20 @@ fn usual_ways_to_write_a_value_are_accepted() {
 }
 
 #[test]
-fn syntax_error_shows_the_corrected_line() {
-    for (typed, corrected) in [
-        ("share = 0,3", "share = 0.3"),
-        ("share = .3  # a third", "share = 0.3  # a third"),
-        ("share = 30 %", "share = \"30 %\""),
-        ("latency = 100ms", "latency = \"100ms\""),
-        ("block_time = 0,5s", "block_time = \"0.5s\""),
-        ("blocks = 1,000", "blocks = 1000"),
-        ("mining = False", "mining = false"),
-        ("shares = 60, 40", "shares = [60, 40]"),
-        ("name = Zoë", "name = \"Zoë\""),
-        (
-            "until = { metric = tips, min = 1 }",
-            "until = { metric = \"tips\", min = 1 }",
-        ),
+fn syntax_error_has_the_line_and_the_message_of_the_parser() {
+    for typed in [
+        "share = 0,3",
+        "latency = 100ms",
+        "mining = False",
+        "name = Zoë",
+        "name =\u{a0}\"a\"",
+        "until = { metric = tips, min = 1 }",
     ] {
-        let error = load(&format!("[[node]]\r\n{typed}\r\n"), &[]).unwrap_err();
-        assert!(error.ends_with(&format!("write: {corrected}")), "{error}");
+        let text = format!("[[node]]\r\n{typed}\r\n");
+        let expected = toml::de::DeTable::parse(&text).unwrap_err();
+        let error = load(&text, &[]).unwrap_err();
+        assert!(error.starts_with("test.toml, line 2, column "), "{error}");
+        assert!(error.ends_with(expected.message()), "{error}");
     }
 }
 

@@ -4,7 +4,6 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::cursor::{Cursor, Parsed, Problem};
-use super::syntax;
 
 /// Maximum nesting of lists and tables. A valid scenario needs five levels, and thousands would
 /// overflow the stack.
@@ -15,10 +14,7 @@ const MAX_KEY_BYTES: usize = 200;
 pub(super) fn parse(text: &str) -> Parsed<Spanned<DeValue<'_>>> {
     let table = DeTable::parse(text).map_err(|error| {
         let offset = text.floor_char_boundary(error.span().map_or(0, |span| span.start));
-        match syntax::unclosed_quote(text, offset) {
-            Some(quote) => Problem::new(quote, syntax::UNCLOSED_QUOTE.to_owned()),
-            None => Problem::new(offset, syntax::explain(text, offset, error.message())),
-        }
+        Problem::new(offset, error.message())
     })?;
     let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
     check(Cursor::root(&root), 0)?;

@@ -3,7 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `reader` | runs the stages below, in this order |
-//! | `document`, `syntax` | parse the text into a TOML tree, or explain why that fails |
+//! | `document` | parses the text into a TOML tree |
 //! | `parameters` | applies `--set` to the tree, and replaces each `"$name"` |
 //! | `tables`, `values`, `step` | the types that serde reads from the tree |
 //! | `network`, `nodes`, `links`, `model`, `strategies`, `dry_run` | validate those types, and build the configuration and the timeline |
@@ -30,7 +30,6 @@ mod reader;
 mod schema;
 mod step;
 mod strategies;
-mod syntax;
 mod tables;
 #[cfg(test)]
 mod tests;
