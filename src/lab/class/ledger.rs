@@ -1,9 +1,9 @@
 //! The blocks and the payments of a network, and what each node knows of them, from the log.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
-use std::hash::Hash;
 use std::iter;
 
+use hashlink::LruCache;
 use indexmap::IndexSet;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_sim::model::event::Event;
@@ -15,33 +15,6 @@ const CAPACITY: usize = 20_000;
 const OWN_PAYMENTS: usize = 20;
 /// The number of blocks, and of payments in the mempool, that a page lists.
 pub(super) const LISTED: usize = 12;
-
-/// A map that drops its oldest entries.
-struct Bounded<K, V> {
-    values: HashMap<K, V>,
-    order: VecDeque<K>,
-}
-
-impl<K, V> Default for Bounded<K, V> {
-    fn default() -> Self {
-        Self {
-            values: HashMap::new(),
-            order: VecDeque::new(),
-        }
-    }
-}
-
-impl<K: Copy + Eq + Hash, V> Bounded<K, V> {
-    fn entry(&mut self, key: K, create: impl FnOnce() -> V) -> &mut V {
-        if !self.values.contains_key(&key) {
-            self.order.push_back(key);
-            if self.order.len() > CAPACITY {
-                self.order.pop_front().map(|old| self.values.remove(&old));
-            }
-        }
-        self.values.entry(key).or_insert_with(create)
-    }
-}
 
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct BlockEntry {
@@ -134,16 +107,27 @@ pub(super) struct OwnPayment {
     versions: Vec<Txid>,
 }
 
-#[derive(Default)]
 pub(super) struct Ledger {
-    blocks: Bounded<BlockHash, BlockEntry>,
-    transactions: Bounded<Txid, TransactionEntry>,
+    blocks: LruCache<BlockHash, BlockEntry>,
+    transactions: LruCache<Txid, TransactionEntry>,
     nodes: HashMap<usize, NodeEntry>,
+}
+
+impl Default for Ledger {
+    fn default() -> Self {
+        Self {
+            blocks: LruCache::new(CAPACITY),
+            transactions: LruCache::new(CAPACITY),
+            nodes: HashMap::new(),
+        }
+    }
 }
 
 impl Ledger {
     fn transaction(&mut self, txid: Txid) -> &mut TransactionEntry {
-        self.transactions.entry(txid, TransactionEntry::default)
+        self.transactions
+            .entry(txid)
+            .or_insert_with(TransactionEntry::default)
     }
 
     /// Applies the next event, and returns the nodes whose chain, balance or payments it has changed.
@@ -160,7 +144,7 @@ impl Ledger {
                 for txid in payments {
                     self.transaction(*txid).blocks.push((*hash, *height));
                 }
-                self.blocks.entry(*hash, || BlockEntry {
+                self.blocks.entry(*hash).or_insert_with(|| BlockEntry {
                     hash: *hash,
                     parent: *parent,
                     height: *height,
@@ -170,7 +154,7 @@ impl Ledger {
                 });
             }
             Event::BlockSeen { hash, node, mined } => {
-                if let Some(block) = self.blocks.values.get_mut(hash) {
+                if let Some(block) = self.blocks.peek_mut(hash) {
                     block.miner = block.miner.or(mined.then_some(*node));
                     for txid in block.payments.clone() {
                         self.transaction(txid).seen_by.insert(*node);
@@ -245,12 +229,12 @@ impl Ledger {
 
     /// The blocks of a node's chain, the newest first.
     pub(super) fn chain(&self, node: usize) -> impl Iterator<Item = &BlockEntry> {
-        let blocks = &self.blocks.values;
+        let blocks = &self.blocks;
         let tip = self
             .nodes
             .get(&node)
-            .and_then(|node| blocks.get(&node.tip?));
-        iter::successors(tip, |block| blocks.get(&block.parent))
+            .and_then(|node| blocks.peek(&node.tip?));
+        iter::successors(tip, |block| blocks.peek(&block.parent))
     }
 
     /// The number of transactions in a node's mempool, and the payments among them, the oldest first.
@@ -260,7 +244,7 @@ impl Ledger {
             .get(&node)
             .into_iter()
             .flat_map(|own| &own.mempool);
-        let terms = |txid: &Txid| self.transactions.values.get(txid)?.terms.as_ref();
+        let terms = |txid: &Txid| self.transactions.peek(txid)?.terms.as_ref();
         (txids.clone().count(), txids.filter_map(terms).collect())
     }
 
@@ -275,7 +259,7 @@ impl Ledger {
         let Some(own) = self.nodes.get(&node) else {
             return Vec::new();
         };
-        let entries = (own.payments.iter()).filter_map(|txid| self.transactions.values.get(txid));
+        let entries = (own.payments.iter()).filter_map(|txid| self.transactions.peek(txid));
         let heights = entries.clone().flat_map(|entry| &entry.blocks);
         let lowest = heights.map(|(_, height)| *height).min().unwrap_or(u32::MAX);
         let chain = Vec::from_iter(self.chain(node).take_while(|block| block.height >= lowest));

@@ -1,32 +1,33 @@
 //! Keeps the latest results of a slow function, because a sweep asks for the same one many times.
 
-use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+use std::hash::Hash;
+use std::sync::{Mutex, OnceLock};
+
+use hashlink::LruCache;
+use quarry_core::util::sync::lock;
 
 pub(crate) struct Memo<K, V> {
     capacity: usize,
-    /// The newest comes first.
-    results: Mutex<VecDeque<(K, V)>>,
+    results: OnceLock<Mutex<LruCache<K, V>>>,
 }
 
-impl<K: PartialEq, V: Clone> Memo<K, V> {
+impl<K: Eq + Hash, V: Clone> Memo<K, V> {
     pub(crate) const fn new(capacity: usize) -> Self {
         Self {
             capacity,
-            results: Mutex::new(VecDeque::new()),
+            results: OnceLock::new(),
         }
     }
 
     /// The result of `compute` must depend only on `key`. Other threads do not wait for it.
     pub(crate) fn get(&self, key: K, compute: impl FnOnce() -> V) -> V {
-        let results = || self.results.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, value)) = results().iter().find(|(known, _)| *known == key) {
+        let create = || Mutex::new(LruCache::new(self.capacity));
+        let results = self.results.get_or_init(create);
+        if let Some(value) = lock(results).peek(&key) {
             return value.clone();
         }
         let value = compute();
-        let mut results = results();
-        results.push_front((key, value.clone()));
-        results.truncate(self.capacity);
+        lock(results).insert(key, value.clone());
         value
     }
 }

@@ -3,8 +3,9 @@
 use crate::model::memo::Memo;
 use crate::scenario::strategy::{Kind, optimal};
 
-/// The latest revenues from the solver, by strategy, share and γ. Each repeat needs the same one.
-static SOLVED: Memo<(String, f64, f64), Option<f64>> = Memo::new(64);
+/// The latest revenues from the solver, by strategy and the bits of share and γ. Each repeat needs
+/// the same one.
+static SOLVED: Memo<(String, u64, u64), Option<f64>> = Memo::new(64);
 
 /// The probability that two blocks have different miners. For N equal miners it is 1 − 1/N.
 pub(crate) fn other_miners(shares: &[f64]) -> f64 {
@@ -104,7 +105,7 @@ pub(crate) fn revenue(kind: &Kind, q: f64, gamma: f64) -> Option<f64> {
         Kind::Optimal { .. } => Some(optimal::best(q, gamma).revenue),
         Kind::TrailStubborn { .. } | Kind::Rules(_) => {
             let solve = || optimal::revenue(q, gamma, &|now| kind.choose(now));
-            SOLVED.get((format!("{kind:?}"), q, gamma), solve)
+            SOLVED.get((format!("{kind:?}"), q.to_bits(), gamma.to_bits()), solve)
         }
     }
 }

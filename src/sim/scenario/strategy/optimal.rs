@@ -20,8 +20,8 @@ const MAX_SECANTS: usize = 30;
 /// A revenue is not reported if halving [`MAX_LENGTH`] changes it by more than this.
 const MAX_TRUNCATION_ERROR: f64 = 2e-4;
 
-/// The latest solutions, by share and γ. Each takes 66 kB.
-static SOLUTIONS: Memo<(f64, f64), Arc<Solution>> = Memo::new(64);
+/// The latest solutions, by the bits of share and γ. Each takes 66 kB.
+static SOLUTIONS: Memo<(u64, u64), Arc<Solution>> = Memo::new(64);
 
 /// What happened last. The paper calls the first three relevant, irrelevant and active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -195,7 +195,7 @@ fn solve(alpha: f64, gamma: f64, limit: usize, policy: Policy<'_>) -> Solution {
 
 /// Returns the best strategy for a share below one half.
 pub(crate) fn best(alpha: f64, gamma: f64) -> Arc<Solution> {
-    SOLUTIONS.get((alpha, gamma), || {
+    SOLUTIONS.get((alpha.to_bits(), gamma.to_bits()), || {
         Arc::new(solve(alpha, gamma, MAX_LENGTH, &|_| None))
     })
 }
