@@ -6,7 +6,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crossterm::cursor::{MoveToColumn, MoveUp};
 use crossterm::queue;
 use crossterm::terminal::{self, Clear, ClearType};
-use quarry_core::util::input;
 use quarry_core::util::input::escape_controls;
 use rustix::process::getpgrp;
 use rustix::termios::tcgetpgrp;
@@ -129,13 +128,13 @@ fn truncate(text: &str, (columns, lines): (usize, usize)) -> Vec<String> {
     shown
 }
 
-/// Shortens a line to `width` characters. It drops whole words if it can, because a part of a URL
+/// Shortens a line to `width` columns. It drops whole words if it can, because a part of a URL
 /// or of a number looks like another one.
 fn shorten(line: &str, width: usize) -> String {
-    if line.chars().count() <= width {
+    if console::measure_text_width(line) <= width {
         return line.to_owned();
     }
-    let kept = input::truncate(line, width.saturating_sub(1));
+    let kept = console::truncate_str(line, width.saturating_sub(1), "");
     let end = kept.rfind(' ').map_or(kept.len(), |space| space + 1);
     format!("{}…", &kept[..end])
 }
@@ -155,6 +154,7 @@ mod tests {
     #[test]
     fn a_status_never_wraps_or_scrolls() {
         assert_eq!(truncate("abcdef\ngh", (5, 9)), ["abc…", "gh"]);
+        assert_eq!(truncate("山田太郎", (7, 9)), ["山田…"]);
         assert_eq!(truncate("at http://[::1]:7679/", (20, 9)), ["at …"]);
         assert_eq!(truncate("1\n2\n3\n4", (9, 4)), ["1", "2", "3", "4"]);
         assert_eq!(truncate("1\n2\n3\n4\n5", (9, 4)), ["1", "2", "…", "5"]);

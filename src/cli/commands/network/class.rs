@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use console::{Alignment, measure_text_width, pad_str};
 use quarry_core::util::format;
 use quarry_lab::class::{EXPORT_COLUMNS, export, stored_status};
 use quarry_lab::directory::ClassName;
@@ -143,11 +144,15 @@ fn write_csv(context: &Context, class: &ClassStatus, file: Option<&Path>) -> Cli
 }
 
 fn table(class: &ClassStatus) -> String {
-    let names = class.students.iter().map(|own| own.name.chars().count());
+    let names = class
+        .students
+        .iter()
+        .map(|own| measure_text_width(&own.name));
     let width = names.fold("NAME".len(), usize::max);
     let row = |[node, name, blocks, sent, received, balance, tasks, state]: [&str; 8]| {
+        let name = pad_str(name, width, Alignment::Left, None);
         format!(
-            "{node:>4}  {name:<width$}  {blocks:>6}  {sent:>4}  {received:>8}  {balance:>14}  \
+            "{node:>4}  {name}  {blocks:>6}  {sent:>4}  {received:>8}  {balance:>14}  \
              {tasks:>5}  {state}"
         )
     };

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use console::{Alignment, measure_text_width, pad_str};
 use quarry_core::util::format;
 use quarry_core::util::input::escape_controls;
 use quarry_lab::directory::{ClassName, Endpoint};
@@ -18,13 +19,13 @@ pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
     rows(nodes, "  ", true)
 }
 
-/// Like [`nodes`], for a terminal with room for `width` characters. If necessary, the columns move
+/// Like [`nodes`], for a terminal with `width` columns. If necessary, the columns move
 /// closer together, and then the explorers are left out.
 pub(super) fn nodes_within(nodes: &[NodeStatus], width: usize) -> String {
     // The reason why a node is down may be cut.
     let fits = |table: &String| {
         let mut rows = table.lines().skip(1).zip(nodes);
-        rows.all(|(row, node)| !node.up || row.chars().count() <= width)
+        rows.all(|(row, node)| !node.up || measure_text_width(row) <= width)
     };
     let tables = [("  ", true), (" ", true), ("  ", false)].into_iter();
     let mut tables = tables.map(|(gap, has_explorers)| rows(nodes, gap, has_explorers));
@@ -43,7 +44,7 @@ fn rows(nodes: &[NodeStatus], gap: &str, has_explorers: bool) -> String {
     let has_explorers = has_explorers && published::port() != Some(0);
     let width = nodes
         .iter()
-        .map(|node| node.name.chars().count())
+        .map(|node| measure_text_width(&node.name))
         .fold("NAME".len(), usize::max);
     let digits = nodes.last().map_or(0, |last| last.node.to_string().len());
     let digits = digits.max("NODE".len());
@@ -82,8 +83,9 @@ fn rows(nodes: &[NodeStatus], gap: &str, has_explorers: bool) -> String {
         };
         let state = state.trim_end();
         lines.push(format!(
-            "{:>digits$}{gap}{:<width$}{gap}{state}",
-            node.node, node.name
+            "{:>digits$}{gap}{}{gap}{state}",
+            node.node,
+            pad_str(&node.name, width, Alignment::Left, None)
         ));
     }
     lines.join("\n")
@@ -92,7 +94,10 @@ fn rows(nodes: &[NodeStatus], gap: &str, has_explorers: bool) -> String {
 /// Formats one row per group of a network whose `nodes` are a sample, and the title of that sample.
 pub(super) fn census(status: &Status) -> Option<String> {
     let census = status.census()?;
-    let names = census.groups.iter().map(|group| group.name.chars().count());
+    let names = census
+        .groups
+        .iter()
+        .map(|group| measure_text_width(&group.name));
     let width = names.fold("GROUP".len(), usize::max);
     let mut lines = vec![format!(
         "{:<width$}  {:>6}  {:>6}  {:>6}  TIPS",
@@ -115,8 +120,8 @@ pub(super) fn census(status: &Status) -> Option<String> {
         }
         listed.extend((rest > 0).then(|| format!("{rest} elsewhere")));
         lines.push(format!(
-            "{:<width$}  {:>6}  {:>6}  {:>6}  {}",
-            group.name,
+            "{}  {:>6}  {:>6}  {:>6}  {}",
+            pad_str(&group.name, width, Alignment::Left, None),
             group.nodes,
             group.running,
             percent(group.share),
@@ -225,6 +230,26 @@ mod tests {
                 (has_url, has_url)
             );
         }
+    }
+
+    #[test]
+    fn columns_line_up_after_names_with_wide_or_combining_characters() {
+        let node = |name: &str| {
+            serde_json::from_value(json!({
+                "node": 1, "name": name, "up": false, "state": "failed", "reason": "x",
+                "height": 1, "tip": "a".repeat(64),
+                "peers": [], "hash_share": 1, "blocks_found": 0, "color": "",
+            }))
+            .unwrap()
+        };
+        let table = nodes(&["alice", "山田太郎", "Zoe\u{308}"].map(node));
+        let expected = [
+            "   1  alice     failed: x",
+            "   1  山田太郎  failed: x",
+            "   1  Zoe\u{308}       failed: x",
+        ];
+        assert_eq!(table.lines().skip(1).collect::<Vec<_>>(), expected);
+        assert!(table.starts_with("NODE  NAME      HEIGHT"), "{table}");
     }
 
     #[test]

@@ -112,7 +112,7 @@ fn fitted(mut groups: Vec<Vec<Field>>, width: usize) -> String {
         let priorities = groups.iter().flatten().map(|(priority, _)| *priority);
         let least = priorities.min().filter(|least| *least != Priority::Height);
         match least {
-            Some(least) if line.chars().count() > width => {
+            Some(least) if console::measure_text_width(&line) > width => {
                 for group in &mut groups {
                     group.retain(|(priority, _)| *priority != least);
                 }
