@@ -21,9 +21,10 @@ use super::term::stream;
 /// own threads.
 const MAX_WORKERS: usize = 4;
 
-/// On a screen, reorgs, payments and conditions get lines of their own.
-const SCREEN_FILTER: &str =
-    "warn,reorg=off,quarry::wallet_service::fate=off,quarry::network::service::diagnosis=off";
+/// On a screen, reorgs, payments and conditions get lines of their own. A filter matches by prefix, so
+/// the last directive keeps the warnings of the modules below `diagnosis`.
+const SCREEN_FILTER: &str = "warn,reorg=off,quarry::wallet_service::fate=off,\
+    quarry::network::diagnosis=off,quarry::network::diagnosis::=warn";
 
 /// Compose shows the logs of all replicas together, so a mined block gets only its `block connected`.
 const REPLICA_FILTER: &str = "info,quarry::miner::cpu::controller=warn";
@@ -86,4 +87,22 @@ pub(crate) fn start_output(
         }
     }?;
     Ok(screen)
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::{Level, enabled};
+    use tracing_subscriber::EnvFilter;
+    use tracing_subscriber::layer::SubscriberExt;
+
+    use super::*;
+
+    #[test]
+    fn screen_hides_the_log_of_conditions_but_not_that_of_submodules() {
+        let filter = EnvFilter::try_new(SCREEN_FILTER).unwrap();
+        let _guard = tracing::subscriber::set_default(tracing_subscriber::registry().with(filter));
+        assert!(!enabled!(target: "quarry::network::diagnosis", Level::WARN));
+        assert!(enabled!(target: "quarry::network::diagnosis::reporter", Level::WARN));
+        assert!(!enabled!(target: "quarry::network::diagnosis::reporter", Level::INFO));
+    }
 }
