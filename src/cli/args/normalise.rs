@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::{ContextValue, ErrorKind};
 use clap::{Arg, Command, Error, ValueHint};
 use quarry_core::util::input::{clean, escape_controls, expand_home};
 use quarry_node::wallet::wallet_file;
