@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Says how far the chain is behind, if it is. What the wallet shows is then partial.
 pub(super) fn lag(chain: &GetBlockchainInfo) -> Option<String> {
-    Some(Condition::behind(chain.sync?)?.cause)
+    Some(Condition::behind(chain.sync)?.cause)
 }
 
 /// Prints the node's conditions that are not among those `shown`, which it updates.
@@ -40,7 +40,7 @@ pub(super) fn note_conditions(
 pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Option<String> {
     if let Some(lag) = lag(chain) {
         Some(format!("is partial, because {lag}"))
-    } else if let Some(undelivered) = chain.sync.and_then(Condition::undelivered) {
+    } else if let Some(undelivered) = Condition::undelivered(chain.sync) {
         Some(format!("may be outdated, because {}", undelivered.cause))
     } else if wallet.is_cut_off() {
         let missing = match wallet.has_node() {
@@ -65,9 +65,7 @@ pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult<Ve
     let (mut was_syncing, mut conditions) = (false, Vec::new());
     loop {
         let chain = wallet.chain()?;
-        let Some(sync) = chain.sync else {
-            return Ok(Vec::new());
-        };
+        let sync = chain.sync;
         if sync.is_syncing() {
             (delivered_at, target, was_syncing) = (Instant::now(), None, true);
         }

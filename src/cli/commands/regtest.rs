@@ -30,12 +30,12 @@ pub(super) fn faucet(context: &Context, args: &FaucetArgs) -> CliResult {
 /// Reorganises the chain and prints what changed.
 pub(super) fn reorg(context: &Context, args: &ReorgArgs) -> CliResult {
     let client = regtest_node(context, "reorg")?;
-    // A node of release 538b58e rejects the fourth parameter.
-    let params = if args.unconfirm.is_empty() {
-        json!([args.depth, args.drop, args.double_spend])
-    } else {
-        json!([args.depth, args.drop, args.double_spend, args.unconfirm])
-    };
+    let params = json!({
+        "depth": args.depth,
+        "drop": args.drop,
+        "double_spend": args.double_spend,
+        "unconfirm": args.unconfirm,
+    });
     let done = client.call("reorg", params).map_err(rpc_failure)?;
     if context.out.is_json() {
         return context.out.json(&done);

@@ -187,7 +187,7 @@ fn pay(
             .out
             .report(json!({ "txid": txid }), &format!("Sent {name}."));
     }
-    let earlier = sent.earlier.unwrap_or_default();
+    let earlier = sent.earlier;
     let mut warnings = Vec::from_iter(match &earlier[..] {
         [] => None,
         [only] => Some(format!(
@@ -283,7 +283,7 @@ fn look_up(wallet: &WalletClient<'_>, txid: Txid) -> CliResult<Finding> {
     };
     match query()? {
         Finding::State(payment) if !payment.state.has_failed() => Ok(Finding::State(payment)),
-        _ if wallet.chain()?.sync.is_some_and(|sync| sync.is_partial()) => Ok(Finding::Undecided),
+        _ if wallet.chain()?.sync.is_partial() => Ok(Finding::Undecided),
         // The download may have ended since the first query.
         _ => query(),
     }

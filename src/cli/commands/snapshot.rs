@@ -68,12 +68,7 @@ fn restore(context: &Context, name: &str, clock: bool) -> CliResult<Snapshot> {
         Err(error) if error.is_offline() => return restore_offline(context, name, clock),
         Err(error) => return Err(CliError::failure(error)),
     };
-    // A node of an earlier release knows no second parameter.
-    let params = if clock {
-        json!([name, true])
-    } else {
-        json!([name])
-    };
+    let params = json!({ "name": name, "clock": clock });
     let restored = client.get("restoresnapshot", params).map_err(rpc_failure)?;
     // This call waits until the node has restarted.
     client

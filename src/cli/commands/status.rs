@@ -8,11 +8,11 @@ use quarry_core::util::format;
 use quarry_node::miner::AutoMining;
 use quarry_node::network::{Condition, SyncProgress};
 use quarry_node::node::{Endpoints, OfflineChain};
+use quarry_node::rpc::Client;
 use quarry_node::rpc::results::{
     GetAddressBalance, GetBlockchainInfo, GetMempoolInfo, GetMiningInfo, GetMiningStatus,
     GetNetworkInfo, GetNodeInfo,
 };
-use quarry_node::rpc::{Client, code};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
@@ -53,7 +53,7 @@ struct NodeStatus {
     conditions: Vec<Condition>,
     mempool: usize,
     headers: u32,
-    sync: Option<SyncProgress>,
+    sync: SyncProgress,
     /// The result of `getmininginfo`, exactly as the node sent it.
     mining: Value,
     /// The `miner` object of `mining`.
@@ -62,8 +62,8 @@ struct NodeStatus {
     mining_address: Option<String>,
     #[serde(serialize_with = "in_coins")]
     mining_balance: Option<Amount>,
-    mocktime: Option<u64>,
-    automine: Option<bool>,
+    mocktime: u64,
+    automine: bool,
     blocktime: Option<f64>,
 }
 
@@ -125,11 +125,7 @@ fn online_status(client: &Client) -> CliResult<Status> {
     let network: GetNetworkInfo = client.get("getnetworkinfo", json!([])).or_fail()?;
     let mining = client.call("getmininginfo", json!([])).or_fail()?;
     let GetMiningInfo { miner, .. } = client.parse("getmininginfo", &mining).or_fail()?;
-    let info: Option<GetNodeInfo> = match client.get("getnodeinfo", json!([])) {
-        // Release a6c1b13 lacks this method.
-        Err(error) if error.code() == Some(code::METHOD_NOT_FOUND) => None,
-        other => other.or_fail()?,
-    };
+    let info: GetNodeInfo = client.get("getnodeinfo", json!([])).or_fail()?;
     let ask = |method: &str| {
         let (wallet, params) = (
             client.clone().for_wallet(""),
@@ -156,13 +152,11 @@ fn online_status(client: &Client) -> CliResult<Status> {
             mining,
             mining_address: miner.address.clone(),
             mining_balance,
-            is_restricted: info
-                .as_ref()
-                .is_some_and(|it| it.configured.allowedpeers.is_some()),
+            is_restricted: info.configured.allowedpeers.is_some(),
             miner,
-            mocktime: info.as_ref().and_then(|info| info.mocktime),
-            automine: info.as_ref().and_then(|info| info.automine),
-            blocktime: info.as_ref().and_then(|info| info.blocktime),
+            mocktime: info.mocktime,
+            automine: info.automine,
+            blocktime: info.blocktime,
         }),
         height,
         tip,
@@ -204,8 +198,7 @@ fn format_text(context: &Context, status: &Status) -> String {
                     .clone()
                     .map(|text| ("Invitation", text + limit)),
             );
-            let conditions = node.conditions.iter().map(Condition::to_string);
-            let mut shown = conditions.chain(node.warnings.iter().cloned());
+            let mut shown = node.conditions.iter().map(Condition::to_string);
             let cause = node.why_no_peers.as_ref();
             let cause = cause.filter(|cause| !shown.any(|it| it.contains(cause.as_str())));
             rows.push((
@@ -223,20 +216,20 @@ fn format_text(context: &Context, status: &Status) -> String {
                 );
                 rows.push(("Rewards to", format!("{address} ({balance})")));
             }
-            if let Some(time @ 1..) = node.mocktime {
-                rows.push(("Mock time", time.to_string()));
+            if node.mocktime != 0 {
+                rows.push(("Mock time", node.mocktime.to_string()));
             }
             let mempool_size = node.mempool as u64;
             rows.push(("Mempool", format::count(mempool_size, "transaction")));
         }
     }
-    let sync = status.node.as_ref().and_then(|node| node.sync);
+    let sync = status.node.as_ref().map(|node| node.sync);
     let syncing = sync.filter(|it| it.is_syncing());
     let progress = syncing.map_or(String::new(), |it| format!("; {it}"));
     rows.push(("Height", format!("{}{progress}", status.height)));
     rows.push(("Tip", format!("{}, {age}", status.tip)));
     if let Some(node) = &status.node {
-        rows.extend(condition_rows(&node.conditions, &node.warnings));
+        rows.extend(node.conditions.iter().map(condition_row));
     }
     let lines: Vec<_> = rows
         .iter()
@@ -245,14 +238,9 @@ fn format_text(context: &Context, status: &Status) -> String {
     lines.join("\n")
 }
 
-/// The conditions include the warnings, but releases up to db77eff have only warnings.
-fn condition_rows(conditions: &[Condition], warnings: &[String]) -> Vec<(&'static str, String)> {
-    if conditions.is_empty() {
-        return warnings.iter().map(|it| ("Warning", it.clone())).collect();
-    }
+fn condition_row(condition: &Condition) -> (&'static str, String) {
     let indent = format!("\n{:13}", "");
-    let row = |it: &Condition| ("Condition", it.lines().replace('\n', &indent));
-    conditions.iter().map(row).collect()
+    ("Condition", condition.lines().replace('\n', &indent))
 }
 
 /// Describes the CPU miner and the automatic blocks.
@@ -261,12 +249,10 @@ fn mining(node: &NodeStatus) -> String {
         block_time: node
             .blocktime
             .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()),
-        automine: node.automine == Some(true),
+        automine: node.automine,
         payout: None,
     };
-    let pause = node
-        .sync
-        .filter(|_| node.miner.address.is_some() && !node.miner.running);
+    let pause = Some(node.sync).filter(|_| node.miner.address.is_some() && !node.miner.running);
     match auto.describe() {
         None if pause.is_some_and(SyncProgress::pauses_mining) => {
             "paused until the node has synced".into()
@@ -294,17 +280,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn warnings_are_shown_only_for_a_node_without_conditions() {
-        let warnings = ["the clock is wrong".to_owned()];
-        let condition = json!({"name": "wrong_clock", "cause": warnings[0], "remedy": "set it"});
-        let conditions = [serde_json::from_value(condition).unwrap()];
-        let rows = condition_rows(&conditions, &warnings);
-        assert!(matches!(rows[..], [("Condition", _)]), "{rows:?}");
-        let rows = condition_rows(&[], &warnings);
-        assert_eq!(rows, [("Warning", warnings[0].clone())]);
-    }
-
-    #[test]
     fn a_miner_without_an_address_is_off() {
         let describe = |address: Option<&str>, blocks_found| {
             miner(&GetMiningStatus {
@@ -316,7 +291,7 @@ mod tests {
                 expected_seconds: None,
                 address: address.map(str::to_owned),
                 target_hashrate: None,
-                keeps_rate: None,
+                keeps_rate: true,
             })
         };
         assert_eq!(describe(None, 0), "off");

@@ -18,10 +18,10 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of miners that are checked.
 const CHECKED_MINERS: usize = 16;
 
-/// Returns whether a node's miner keeps its hash rate, if the node says so.
+/// Returns whether a node's miner keeps its hash rate, if the node responds.
 pub(super) fn keeps_rate(client: &NodeClient) -> Option<bool> {
     let status: GetMiningStatus = client.get("getminingstatus", json!([])).ok()?;
-    status.keeps_rate
+    Some(status.keeps_rate)
 }
 
 /// The miners with the highest rates, which are the first to fall behind.

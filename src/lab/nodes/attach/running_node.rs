@@ -8,7 +8,7 @@ use std::time::Duration;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::util::sync::lock;
 use quarry_node::rpc::results::{ConfiguredControls, GetMiningStatus, GetNodeInfo, PeerEntry};
-use quarry_node::rpc::{Client, ClientError, code};
+use quarry_node::rpc::{Client, ClientError};
 use quarry_sim::model::log::unix_time;
 use serde_json::json;
 
@@ -77,9 +77,6 @@ impl RunningNode {
     ) -> Result<Self, ConnectError> {
         let classify = |error: ClientError| match error {
             ClientError::UnknownUser(_) => ConnectError::Unusable(error.to_string()),
-            _ if error.code() == Some(code::METHOD_NOT_FOUND) => ConnectError::Unusable(format!(
-                "the node at {rpc} has no getnodeinfo method; upgrade it to the lab's version"
-            )),
             _ => ConnectError::Absent(error.to_string()),
         };
         let client = Client::remote(&rpc.to_string(), &attachment.user, &attachment.password);
@@ -143,7 +140,7 @@ impl RunningNode {
     }
 
     /// Keeps the list of allowed peers in force for another [`LEASE`]. Returns true if the list has
-    /// expired, which it never does on a node of release 0.3 or earlier.
+    /// expired.
     pub(crate) fn renew_lease(&self) -> bool {
         let params = json!([LEASE.as_secs()]);
         matches!(

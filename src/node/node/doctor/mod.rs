@@ -310,17 +310,11 @@ fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
     };
     match Client::find(dir.path()).and_then(info) {
         Ok(info) => {
-            found
-                .facts
-                .extend(info.sync.map(|it| ("Sync", it.to_string())));
+            found.facts.push(("Sync", info.sync.to_string()));
             // The disks have been measured here, where too little space is a problem.
             let conditions = info.conditions.iter();
             for it in conditions.filter(|it| it.name != Condition::LOW_DISK_SPACE) {
                 found.note(&it.name, &it.to_string(), None);
-            }
-            // Releases up to db77eff have only warnings.
-            for warning in info.warnings.iter().filter(|_| info.conditions.is_empty()) {
-                found.note(warning, "the running node reports this", None);
             }
         }
         Err(ClientError::NotRunning(_)) => {}

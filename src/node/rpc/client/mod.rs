@@ -268,7 +268,12 @@ impl Client {
         method: &str,
         result: &Value,
     ) -> Result<T, ClientError> {
-        T::deserialize(result).map_err(|error| self.bad_response(format!("{method}: {error}")))
+        T::deserialize(result).map_err(|error| {
+            self.bad_response(format!(
+                "{method}: {error}; if the node runs another release of Quarry, restart it with \
+                 this one"
+            ))
+        })
     }
 
     /// Like [`get`](Self::get), for one call with each of `params`, in a single request.

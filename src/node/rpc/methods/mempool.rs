@@ -211,8 +211,8 @@ fn getmempoolinfo(call: &Call<'_>) -> RpcResult {
         minrelaytxfee: units(info.min_relay_fee),
         incrementalrelayfee: units(info.incremental_fee),
         unbroadcastcount: call.context.mempool.with_unbroadcast(HashSet::len),
-        permitbaremultisig: Some(false),
-        maxdatacarriersize: Some(0),
+        permitbaremultisig: false,
+        maxdatacarriersize: 0,
         fullrbf: true,
     }))
 }

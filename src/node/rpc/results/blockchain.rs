@@ -4,7 +4,7 @@ use quarry_core::primitives::{BlockHash, ChainId, MerkleRoot, Txid, Work};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::fields::buffered_float;
+use super::fields::{buffered_float, nullable};
 use crate::network::{Condition, SyncProgress};
 
 /// The result of `getblockchaininfo`.
@@ -24,14 +24,11 @@ pub struct GetBlockchainInfo {
     pub(crate) mediantime: u32,
     pub(crate) verificationprogress: f64,
     pub initialblockdownload: bool,
-    /// Releases up to 27c1dc6 lack this.
-    pub sync: Option<SyncProgress>,
+    pub sync: SyncProgress,
     pub chainwork: Work,
     pub(crate) size_on_disk: u64,
     pub(crate) pruned: bool,
     pub warnings: Vec<String>,
-    /// Releases up to db77eff lack this.
-    #[serde(default)]
     pub conditions: Vec<Condition>,
 }
 
@@ -71,7 +68,7 @@ pub struct GetBlock<T = Txid> {
     pub(crate) strippedsize: usize,
     pub size: usize,
     pub(crate) weight: usize,
-    /// Releases up to 538b58e lack this key.
+    #[serde(deserialize_with = "nullable")]
     pub(crate) coinbase_tx: Option<CoinbaseSummary>,
     pub tx: Vec<T>,
 }

@@ -20,9 +20,8 @@ pub struct GetMempoolInfo {
     pub(crate) minrelaytxfee: DecimalAmount,
     pub(crate) incrementalrelayfee: DecimalAmount,
     pub(crate) unbroadcastcount: usize,
-    /// Release a6c1b13 lacks this key and the next one.
-    pub(crate) permitbaremultisig: Option<bool>,
-    pub(crate) maxdatacarriersize: Option<u64>,
+    pub(crate) permitbaremultisig: bool,
+    pub(crate) maxdatacarriersize: u64,
     pub(crate) fullrbf: bool,
 }
 

@@ -17,8 +17,7 @@ pub struct GetMiningInfo {
     pub networkhashps: f64,
     pub miner: GetMiningStatus,
     pub pooledtx: usize,
-    /// Release a6c1b13 lacks this key.
-    pub blockmintxfee: Option<DecimalAmount>,
+    pub blockmintxfee: DecimalAmount,
     pub chain: String,
     pub next: NextBlock,
     pub warnings: Vec<String>,
@@ -52,9 +51,10 @@ pub struct GetMiningStatus {
     /// The payout address; `None` if the CPU miner is off.
     #[serde(deserialize_with = "nullable")]
     pub address: Option<String>,
-    /// Null if the miner is not paced. Release a6c1b13 lacks this key and the next one.
+    /// Null if the miner is not paced.
+    #[serde(deserialize_with = "nullable")]
     pub target_hashrate: Option<f64>,
-    pub keeps_rate: Option<bool>,
+    pub keeps_rate: bool,
 }
 
 /// The result of `generateblock`.

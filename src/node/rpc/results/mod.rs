@@ -5,13 +5,12 @@
 //! ends in `Entry`. Fields have the names and the order of the JSON keys, and `docs/rpc.md`
 //! describes them. `rpc::tests::results` checks that each struct agrees with that description.
 //!
-//! An `Option` field has one of three meanings:
+//! An `Option` field has one of two meanings:
 //!
 //! | attribute | meaning |
 //! |---|---|
 //! | `skip_serializing_if = "Option::is_none"` | the key may be absent |
 //! | `deserialize_with = "nullable"` | the key is always present, and may be null |
-//! | none | the node always sends the key, but a released node that clients support does not |
 
 mod blockchain;
 mod fields;

@@ -70,10 +70,11 @@ pub struct GetNodeInfo {
     pub time: f64,
     /// In seconds.
     pub uptime: f64,
-    /// 0 for the system clock. Release 538b58e lacks this key and the next two.
-    pub mocktime: Option<u64>,
-    pub automine: Option<bool>,
+    /// 0 for the system clock.
+    pub mocktime: u64,
+    pub automine: bool,
     /// In seconds; null if the node mines no timed blocks.
+    #[serde(deserialize_with = "nullable")]
     pub blocktime: Option<f64>,
     pub configured: ConfiguredControls,
 }
@@ -131,11 +132,11 @@ pub struct PeerEntry {
     pub(crate) gossip_score: f64,
     pub(crate) messages_received: u64,
     pub(crate) messages_sent: u64,
-    /// -1 outside headers presync. Release a6c1b13 lacks this key and the next three.
-    pub(crate) presynced_headers: Option<i64>,
-    pub(crate) addr_relay_enabled: Option<bool>,
-    pub(crate) addr_processed: Option<u64>,
-    pub(crate) addr_rate_limited: Option<u64>,
+    /// -1 outside headers presync.
+    pub(crate) presynced_headers: i64,
+    pub(crate) addr_relay_enabled: bool,
+    pub(crate) addr_processed: u64,
+    pub(crate) addr_rate_limited: u64,
     /// In seconds, like `minping`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pingtime: Option<f64>,

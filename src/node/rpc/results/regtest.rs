@@ -27,12 +27,8 @@ pub struct Reorg {
     /// Lowest first.
     pub connected: Vec<BlockId>,
     pub dropped: Vec<Txid>,
-    /// Release 538b58e lacks this key.
-    #[serde(default)]
     pub dropped_hex: Vec<String>,
     pub double_spends: Vec<DoubleSpend>,
-    /// Release 538b58e lacks this key.
-    #[serde(default)]
     pub unconfirmed: Vec<Txid>,
 }
 

@@ -34,8 +34,7 @@ pub struct WalletBalances {
     pub trusted: DecimalAmount,
     pub untrusted_pending: DecimalAmount,
     pub immature: DecimalAmount,
-    /// Releases up to 538b58e lack this key.
-    pub(crate) nonmempool: Option<DecimalAmount>,
+    pub(crate) nonmempool: DecimalAmount,
 }
 
 /// The result of `sendfrom`.
@@ -44,8 +43,7 @@ pub struct SendFrom {
     pub txid: Txid,
     pub fee: DecimalAmount,
     pub change: DecimalAmount,
-    /// Releases up to 27c1dc6 lack this key.
-    pub earlier: Option<Vec<Txid>>,
+    pub earlier: Vec<Txid>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shallow_origin: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,4 @@
-//! The result structs agree with the documented results, with a running node and with released nodes.
+//! The result structs agree with the documented results and with a running node.
 
 use std::collections::BTreeSet;
 
@@ -205,35 +205,8 @@ fn sample(schema: &Value, pointer: &str, keys: &mut Vec<String>) -> Value {
     }
 }
 
-/// The keys that the node always sends, but that an earlier release lacks.
-const NEWER_KEYS: [&str; 23] = [
-    "getbalances/mine/nonmempool",
-    "getblock/coinbase_tx",
-    "getblockchaininfo/conditions",
-    "getblockchaininfo/sync",
-    "getblockchaininfo/sync/connecting",
-    "getblockchaininfo/sync/undelivered",
-    "getmempoolinfo/maxdatacarriersize",
-    "getmempoolinfo/permitbaremultisig",
-    "getmininginfo/blockmintxfee",
-    "getmininginfo/miner/keeps_rate",
-    "getmininginfo/miner/target_hashrate",
-    "getminingstatus/keeps_rate",
-    "getminingstatus/target_hashrate",
-    "getnodeinfo/automine",
-    "getnodeinfo/blocktime",
-    "getnodeinfo/mocktime",
-    "getpeerinfo/0/addr_processed",
-    "getpeerinfo/0/addr_rate_limited",
-    "getpeerinfo/0/addr_relay_enabled",
-    "getpeerinfo/0/presynced_headers",
-    "reorg/dropped_hex",
-    "reorg/unconfirmed",
-    "sendfrom/earlier",
-];
-
 #[test]
-fn only_keys_that_a_release_lacks_may_be_missing() {
+fn result_without_a_required_key_is_rejected() {
     let mut may_be_missing = BTreeSet::new();
     for (method, types) in typed_methods() {
         for ResultType { schema, can_read } in types {
@@ -251,7 +224,8 @@ fn only_keys_that_a_release_lacks_may_be_missing() {
             }
         }
     }
-    assert_eq!(Vec::from_iter(may_be_missing), NEWER_KEYS);
+    let defaults = ["connecting", "undelivered"].map(|key| format!("getblockchaininfo/sync/{key}"));
+    assert_eq!(may_be_missing, defaults.into());
 }
 
 #[test]
@@ -264,7 +238,11 @@ fn missing_key_is_an_error_that_names_the_method_and_the_key() {
     let Err(ClientError::BadAnswer { reason, .. }) = read else {
         panic!("{read:?}");
     };
-    assert_eq!(reason, "getblockchaininfo: missing field `difficulty`");
+    assert_eq!(
+        reason,
+        "getblockchaininfo: missing field `difficulty`; if the node runs another release of Quarry, \
+         restart it with this one"
+    );
 }
 
 /// Calls a method, and asserts that its result survives deserialization into `T` byte for byte.

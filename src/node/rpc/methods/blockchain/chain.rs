@@ -183,7 +183,7 @@ fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> GetBlockchain
         mediantime: tip.median_time_past,
         verificationprogress: sync.fraction().min(share_of_headers),
         initialblockdownload: sync.is_behind(),
-        sync: Some(sync),
+        sync,
         chainwork: tip.chainwork,
         size_on_disk: size_on_disk(&call.context.database),
         pruned: false,

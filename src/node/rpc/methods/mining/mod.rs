@@ -151,7 +151,7 @@ fn mining_info(call: &Call<'_>, unconfirmed: usize) -> GetMiningInfo {
         networkhashps: hash_rate(reader, tip.height, HASH_RATE_BLOCKS),
         miner: miner_status(call),
         pooledtx: unconfirmed,
-        blockmintxfee: Some(DecimalAmount(Amount::ZERO)),
+        blockmintxfee: DecimalAmount(Amount::ZERO),
         chain: reader.spec().name.clone(),
         next: NextBlock {
             height: tip.height.saturating_add(1),
@@ -198,7 +198,7 @@ fn miner_status(call: &Call<'_>) -> GetMiningStatus {
             expected_seconds: None,
             address: None,
             target_hashrate: None,
-            keeps_rate: Some(true),
+            keeps_rate: true,
         };
     };
     let status = miner.status();
@@ -211,7 +211,7 @@ fn miner_status(call: &Call<'_>) -> GetMiningStatus {
         expected_seconds: status.expected_time.map(|time| time.as_secs_f64()),
         address: status.payout.map(|payout| call.context.address(payout)),
         target_hashrate: miner.target_hash_rate().map(HashRate::get),
-        keeps_rate: Some(miner.keeps_rate()),
+        keeps_rate: miner.keeps_rate(),
     }
 }
 

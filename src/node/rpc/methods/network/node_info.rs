@@ -36,8 +36,8 @@ fn getnodeinfo(call: &Call<'_>) -> RpcResult {
         explorer: node.explorer,
         time: time.unwrap_or_default().as_secs_f64(),
         uptime: call.context.started.elapsed().as_secs_f64(),
-        mocktime: Some(mock_time.map_or(0, SettableClock::mock_time)),
-        automine: Some(auto.automine),
+        mocktime: mock_time.map_or(0, SettableClock::mock_time),
+        automine: auto.automine,
         blocktime: auto.block_time.map(|time| time.as_secs_f64()),
         configured: ConfiguredControls {
             allowedpeers: allowed_list(node.controls.allowed.as_deref()),

@@ -126,7 +126,7 @@ fn getbalances(call: &Call<'_>) -> RpcResult {
                 immature: DecimalAmount(sums.immature),
                 // Bitcoin Core counts the coins that inactive transactions spend in the balances
                 // above, and subtracts them here. Released clients rely on their being omitted.
-                nonmempool: Some(DecimalAmount(Amount::ZERO)),
+                nonmempool: DecimalAmount(Amount::ZERO),
             },
             lastprocessedblock: BlockId { hash, height },
         }))

@@ -181,7 +181,7 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
                 txid: first.txid,
                 fee: DecimalAmount(first.fee),
                 change: DecimalAmount(first.change),
-                earlier: Some(Vec::new()),
+                earlier: Vec::new(),
                 shallow_origin: None,
                 repeated: Some(true),
             }));
@@ -213,7 +213,7 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
             txid: signed.txid,
             fee: DecimalAmount(signed.fee),
             change: DecimalAmount(signed.change.unwrap_or(Amount::ZERO)),
-            earlier: Some(earlier),
+            earlier,
             shallow_origin,
             repeated: None,
         }))
