@@ -122,7 +122,13 @@ impl Client {
         &self,
         response: Result<Response<ureq::Body>, ureq::Error>,
     ) -> Result<T, LabError> {
-        serde_json::from_str(&self.read_text(response)?).map_err(|error| self.failed(error.into()))
+        serde_json::from_str(&self.read_text(response)?).map_err(|error| {
+            LabError::Remote(format!(
+                "invalid response from the network at {}: {error}; if it runs another release of \
+                 Quarry, restart it with this one",
+                self.endpoint.url
+            ))
+        })
     }
 
     fn read_text(

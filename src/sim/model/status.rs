@@ -19,7 +19,6 @@ pub struct Status {
     /// Whether all nodes have been started and linked.
     pub ready: bool,
     /// Whether the lab is attached to nodes that it did not start.
-    #[serde(default)]
     pub attached: bool,
     /// The name of the chain.
     pub chain: String,
@@ -131,10 +130,8 @@ pub struct ClassStatus {
     /// The students, in the order in which they joined. The array is empty for a guest.
     pub students: Vec<StudentStatus>,
     /// The name that `--class-name` gave the class, or `default`.
-    #[serde(default)]
     pub name: String,
     /// Whether returning students can take the seats that are not in use.
-    #[serde(default)]
     pub readmitting: bool,
     /// An IP address that its limits have turned away in the last two minutes. It is null for a guest.
     pub limited_address: Option<IpAddr>,
@@ -171,13 +168,10 @@ pub struct StudentStatus {
     /// The tasks that the student has completed.
     pub tasks: Vec<CompletedTask>,
     /// Whether a browser without the student's token asks for this seat now.
-    #[serde(default)]
     pub waiting: bool,
     /// Whether a new browser has taken the seat since the lab started.
-    #[serde(default)]
     pub returned: bool,
     /// The student's latest answer to each question.
-    #[serde(default)]
     pub answers: Vec<Answer>,
 }
 

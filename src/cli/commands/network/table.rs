@@ -265,7 +265,7 @@ mod tests {
         };
         let mut status: Status = serde_json::from_value(json!({
             "dashboard": "", "ready": true, "chain": "dev", "block_time": 2, "mining": true,
-            "traffic": 0, "partition": [],
+            "attached": false, "traffic": 0, "partition": [],
             "nodes": [node(1, "a", true), node(2, "b", false), node(3, "a", true)],
         }))
         .unwrap();
