@@ -147,13 +147,13 @@ fn lesson_confirms_the_payment_after_its_miner_was_restarted() {
 }
 
 #[test]
-fn restart_needs_a_scenario_and_leaves_resume_its_abbreviations() {
+fn restart_needs_a_scenario_and_shares_a_prefix_with_resume() {
     let lab = Lab::start("--nodes 1 --no-mine --block-time 1h");
     let error = lab.run("restart").stderr;
     assert!(error.contains("no lesson to restart"), "{error}");
-    for abbreviation in ["re", "res", "resu"] {
-        assert_eq!(lab.ok(abbreviation).trim(), "mining is on");
-    }
+    let error = lab.run("res").stderr;
+    assert!(error.contains("unrecognized subcommand 'res'"), "{error}");
+    assert_eq!(lab.ok("resu").trim(), "mining is on");
 }
 
 #[cfg(target_os = "linux")]
