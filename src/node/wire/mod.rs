@@ -22,6 +22,8 @@ mod hinted_blocks;
 mod mempool;
 mod messages;
 mod proto;
+#[cfg(test)]
+mod tests;
 
 pub use addresses::PeerAddress;
 pub use block_transactions::BlockTransactionsRequest;
