@@ -9,8 +9,8 @@ use quarry_node::wire::limits::{
 };
 use quarry_node::wire::{
     BlockGossip, BlockTransactionsRequest, CompactBlock, HeadersRequest, HintedBlock, HintedBlocks,
-    MempoolPage, PeerAddress, Protocol, Request, Response, Status, decode_transaction_batch,
-    encode_transaction_batch,
+    MempoolPage, MempoolRequest, PeerAddress, Protocol, Request, Response, Status,
+    decode_transaction_batch, encode_transaction_batch,
 };
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ fn request(protocol: Protocol, bytes: &[u8]) {
     match &request {
         Request::Status(status) => check_status(status),
         Request::Headers(request) => assert!(request.locator.len() <= MAX_LOCATOR),
-        Request::Blocks(hashes) => assert!((1..=MAX_BLOCKS).contains(&hashes.len())),
+        Request::Blocks { hashes, .. } => assert!((1..=MAX_BLOCKS).contains(&hashes.len())),
         Request::BlockTransactions(request) => {
             assert!((1..=MAX_BLOCK_TRANSACTIONS).contains(&request.indexes().len()));
             assert!(request.indexes().is_sorted_by(|a, b| a < b));
@@ -85,23 +85,21 @@ fn response(protocol: Protocol, bytes: &[u8]) {
     match &response {
         Response::Status(status) => check_status(status),
         Response::Headers(headers) => assert!(headers.len() <= MAX_HEADERS),
-        Response::Blocks(blocks) => assert!(blocks.len() <= MAX_BLOCKS),
-        Response::RawBlocks(_) => panic!("raw blocks are only sent"),
+        Response::RawBlocks(blocks) => assert!(blocks.len() <= MAX_BLOCKS),
+        Response::HintedBlocks(_) | Response::EncodedBlocks(_) => {
+            panic!("version 1 has no such response")
+        }
         Response::BlockTransactions(list) => assert!(list.len() <= MAX_BLOCK_TRANSACTIONS),
         Response::Mempool(page) => {
             assert!(page.transactions.len() <= MAX_MEMPOOL_PAGE_TRANSACTIONS)
         }
         Response::Addresses(list) => assert!(list.len() <= MAX_ADDRESSES),
-        Response::RateLimited => {}
+        Response::RateLimited | Response::Full => {}
     }
     let ours = response.encode(protocol);
     let again = Response::decode(protocol, &ours).expect("an encoded value decodes");
     assert_eq!(format!("{again:?}"), format!("{response:?}"));
     assert_eq!(again.encode(protocol), ours);
-    if let Response::Blocks(blocks) = &response {
-        let raw = Response::RawBlocks(blocks.iter().map(|block| block.to_bytes()).collect());
-        assert_eq!(raw.encode(protocol), ours, "raw blocks encode differently");
-    }
 }
 
 fn hinted_blocks(bytes: &[u8]) {
@@ -172,13 +170,15 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         best_height: 300,
         total_work: Work::from_be_bytes([0; 32]),
         agent: "quarry/0.1".to_owned(),
+        mempool_digest: None,
+        is_optional: false,
     };
     let headers = blocks.iter().map(|block| block.header).collect();
     let locator = HeadersRequest {
         locator: hashes.clone(),
         stop: hashes[0],
     };
-    let arcs = blocks.iter().take(2).cloned().map(Arc::new).collect();
+    let raw = blocks.iter().take(2).map(Encode::to_bytes).collect();
     let mut large = blocks[0].clone();
     let script = vec![0; MAX_GOSSIP_BLOCK];
     large.transactions[0].inputs[0].script_sig = script.into();
@@ -201,6 +201,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
             hints: vec![9; 32],
         }],
         is_unmetered: true,
+        compact: None,
     };
     let mut seeds = vec![
         ("answer-hinted-blocks", 14, hinted.into_pieces().concat()),
@@ -210,7 +211,15 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
             Request::Status(status.clone()).encode(),
         ),
         ("request-headers", 1, Request::Headers(locator).encode()),
-        ("request-blocks", 2, Request::Blocks(hashes).encode()),
+        (
+            "request-blocks",
+            2,
+            Request::Blocks {
+                hashes,
+                compact: false,
+            }
+            .encode(),
+        ),
         (
             "answer-status",
             3,
@@ -224,7 +233,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         (
             "answer-blocks",
             5,
-            Response::Blocks(arcs).encode(Protocol::Blocks),
+            Response::RawBlocks(raw).encode(Protocol::Blocks),
         ),
         (
             "gossip-block",
@@ -257,7 +266,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         (
             "request-mempool",
             12,
-            Request::Mempool(Some([3; 32])).encode(),
+            Request::Mempool(MempoolRequest::Page(Some([3; 32]))).encode(),
         ),
         (
             "answer-mempool",
@@ -265,6 +274,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
             Response::Mempool(MempoolPage {
                 transactions: spends.iter().take(2).cloned().map(Arc::new).collect(),
                 next: Some([3; 32]),
+                ..MempoolPage::default()
             })
             .encode(Protocol::Mempool),
         ),

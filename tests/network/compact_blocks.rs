@@ -157,7 +157,7 @@ async fn short_id_collision_ends_in_the_right_block_and_balance() {
 
     let (serve_chain, raw) = (honest(witness.chain.reader()), block.to_bytes());
     let serve = Arc::new(move |request: &Request| match request {
-        Request::Blocks(_) => Some(Response::RawBlocks(vec![raw.clone()])),
+        Request::Blocks { .. } => Some(Response::RawBlocks(vec![raw.clone()])),
         other => serve_chain(other),
     });
     let socket = serde_json::from_value(call("getnodeinfo", json!([]))["p2p"].clone());

@@ -143,7 +143,11 @@ fn unread_responses_do_not_starve_other_peers() {
             hashes.push(fixture.victim.mine(salt, 8_000).await.hash());
         }
         agree("the blocks are there", &[&fixture.victim, &fixture.witness]).await;
-        let request = Request::Blocks(hashes[..16].to_vec()).encode();
+        let request = Request::Blocks {
+            hashes: hashes[..16].to_vec(),
+            compact: false,
+        }
+        .encode();
         let link = fixture.witness.network.peers().await[0].number;
         let before = resident();
         let (large, most) = (Cell::new(0), Cell::new(0));
@@ -214,7 +218,11 @@ fn non_reading_peers_are_disconnected_when_the_budget_is_full() {
         for salt in 0..16 {
             hashes.push(victim.mine(salt, 8_000).await.hash());
         }
-        let request = Request::Blocks(hashes).encode();
+        let request = Request::Blocks {
+            hashes,
+            compact: false,
+        }
+        .encode();
         let large = Cell::new(0);
         let flood = join_all((0..6).map(|_| request_without_reading(&victim, &request, &large)));
         let sync = async {

@@ -101,7 +101,7 @@ async fn peer_that_never_gossips_first_stays_connected() {
     let responder = || -> Responder {
         let (honest, is_late) = (honest(source.chain.reader()), Arc::clone(&is_late));
         Arc::new(move |request: &Request| match request {
-            Request::Blocks(_) if is_late.load(Ordering::Relaxed) => {
+            Request::Blocks { .. } if is_late.load(Ordering::Relaxed) => {
                 Some(Response::RawBlocks(Vec::new()))
             }
             request => honest(request),

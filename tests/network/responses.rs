@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use libp2p::identity::Keypair;
-use quarry_core::primitives::{BlockHash, Work};
+use quarry_core::primitives::{BlockHash, Encode, Work};
 use quarry_node::wire::{HeadersRequest, Protocol, Request, Response, Status};
 use test_support::node::{LIMIT, Node, agree, holds_within, until};
 
@@ -41,11 +41,11 @@ fn inflated_status(fixture: &Fixture) -> Status {
 fn mismatched_responses_are_penalized() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
-        let block = Arc::new(fixture.block(1, false));
-        let (claim, answered) = (inflated_status(&fixture), Arc::clone(&block));
+        let block = fixture.block(1, false);
+        let (claim, answered) = (inflated_status(&fixture), block.to_bytes());
         let responder: Responder = Arc::new(move |request| match request {
             Request::Status(_) => Some(Response::Status(claim.clone())),
-            _ => Some(Response::Blocks(vec![Arc::clone(&answered)])),
+            _ => Some(Response::RawBlocks(vec![answered.clone()])),
         });
         let key = Keypair::generate_ed25519();
         let attacker = MockPeer::connect(fixture.address(), &key, responder).await;

@@ -16,16 +16,14 @@ use super::limits::MISBEHAVIOR_LOG;
 use super::peers::{Misbehavior, Peer, PeerTable, Rejection};
 use super::relay::compact::ReconstructionId;
 use super::relay::gossip::Topics;
-use super::req_resp::{Envelope, HEADER_BYTES, Reply, ResponseMeter, Version};
+use super::req_resp::{Envelope, HEADER_BYTES, ResponseMeter, Version};
 use super::sync::{Arrivals, PeerKey, Progress, RequestId, SyncEvent};
 use super::task_result::TaskResult;
 use super::timer::Clock;
 use super::{Config, Counters};
 use crate::chain::ChainHandle;
 use crate::mempool::MempoolHandle;
-use crate::wire::{
-    CompactBlock, Extension, HintedBlock, MempoolCursor, Protocol, Request, Response, Status,
-};
+use crate::wire::{CompactBlock, HintedBlock, MempoolCursor, Protocol, Request, Response, Status};
 
 /// The purpose of an outbound request, which selects the component that gets its response.
 #[derive(Debug, Clone, Copy)]
@@ -219,7 +217,7 @@ impl Context {
         self.send_envelope(peer, Envelope::new(request, Version::V1), purpose);
     }
 
-    /// Like [`Self::send_request`], with an extension or in another version of the protocol.
+    /// Like [`Self::send_request`], in any version of the protocol.
     pub(crate) fn send_envelope(&mut self, peer: PeerId, envelope: Envelope, purpose: Outgoing) {
         let (protocol, version) = (envelope.request.protocol(), envelope.version);
         if let Some(peer) = self.peers.get_mut(&peer) {
@@ -281,20 +279,21 @@ impl Context {
         &mut self,
         peer: PeerId,
         protocol: Protocol,
-        channel: ResponseChannel<Reply>,
-        response: impl Into<Reply>,
+        channel: ResponseChannel<Response>,
+        mut response: Response,
     ) {
-        let mut response: Reply = response.into();
         let is_allowed = self.is_allowed(&peer);
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.sent += 1;
             match &mut response {
                 // A LAN is much faster than the quota, which would set the pace of a long sync.
-                Reply::HintedBlocks(blocks) if is_allowed || peer.local => {
+                Response::HintedBlocks(blocks)
+                    if (is_allowed || peer.local) && blocks.compact.is_none() =>
+                {
                     blocks.is_unmetered = true;
                 }
-                reply if matches!(protocol, Protocol::Headers | Protocol::Blocks) => {
-                    peer.quotas.chain.charge(response_bytes(reply) as u64);
+                response if matches!(protocol, Protocol::Headers | Protocol::Blocks) => {
+                    peer.quotas.chain.charge(response_bytes(response) as u64);
                 }
                 _ => {}
             }
@@ -305,21 +304,18 @@ impl Context {
         }
     }
 
-    pub(crate) fn own_status(&self, peer: &PeerId) -> (Status, Extension) {
+    pub(crate) fn own_status(&self, peer: &PeerId) -> Status {
         let tip = self.chain.reader().tip();
-        let status = Status {
+        Status {
             chain_id: self.network.chain_id,
             genesis: self.network.genesis,
             best_hash: tip.hash,
             best_height: tip.height,
             total_work: tip.chainwork,
             agent: self.config.agent.clone(),
-        };
-        let extension = Extension::Status {
-            mempool_digest: self.mempool.digest(),
+            mempool_digest: Some(self.mempool.digest()),
             is_optional: self.peers.is_optional(peer) && !self.is_allowed(peer),
-        };
-        (status, extension)
+        }
     }
 
     /// Closes all connections to a peer. Cleanup happens on the resulting swarm events.
@@ -339,27 +335,20 @@ impl Context {
 }
 
 /// Payload size of a response built by a background task, excluding protobuf overhead.
-pub(crate) fn response_bytes(reply: &Reply) -> usize {
-    let response = match reply {
-        Reply::Extended(_, Extension::Ids(txids)) => return size_of_val(txids.as_slice()),
-        Reply::Extended(_, Extension::Compact(compact)) => {
-            return compact.coinbase.encoded_len() + compact.short_ids.len() * SHORT_ID_LEN;
-        }
-        Reply::Message(response) | Reply::Extended(response, _) => response,
-        Reply::HintedBlocks(hinted) => return hinted.blocks.iter().map(HintedBlock::size).sum(),
-        Reply::EncodedBlocks(_, bytes) => return bytes.len(),
-    };
+pub(crate) fn response_bytes(response: &Response) -> usize {
     match response {
         Response::Headers(headers) => headers.len() * HEADER_BYTES,
         Response::RawBlocks(blocks) => blocks.iter().map(Vec::len).sum(),
+        Response::HintedBlocks(hinted) => match &hinted.compact {
+            Some(it) => it.coinbase.encoded_len() + it.short_ids.len() * SHORT_ID_LEN,
+            None => hinted.blocks.iter().map(HintedBlock::size).sum(),
+        },
+        Response::EncodedBlocks(bytes) => bytes.len(),
         Response::BlockTransactions(list) => list.iter().map(Encode::encoded_len).sum(),
         Response::Mempool(page) => {
-            let transactions = page.transactions.iter();
-            transactions.map(|one| one.encoded_len()).sum()
+            let sizes = page.transactions.iter().map(|one| one.encoded_len());
+            sizes.sum::<usize>() + size_of_val(page.txids.as_slice())
         }
-        Response::Status(_)
-        | Response::Blocks(_)
-        | Response::Addresses(_)
-        | Response::RateLimited => 0,
+        Response::Status(_) | Response::Addresses(_) | Response::RateLimited | Response::Full => 0,
     }
 }

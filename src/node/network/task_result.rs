@@ -13,14 +13,14 @@ use super::peers::{Misbehavior, TargetId};
 use super::relay::Rejection;
 use super::relay::compact::ReconstructionId;
 use super::relay::gossip::Form;
-use super::req_resp::{Reply, Ticket, Upload};
+use super::req_resp::{Ticket, Upload};
 use super::sync::{
     BlockValidationResult, BlocksResponse, ChainSnapshot, PeerStatus, RequestFailure, RequestId,
     SyncEvent,
 };
 use crate::chain::PreparedBlock;
 use crate::mempool::HashedTx;
-use crate::wire::{CompactBlock, MempoolCursor, MempoolFilter, Protocol};
+use crate::wire::{CompactBlock, MempoolCursor, MempoolFilter, Protocol, Response};
 
 /// The result of a background task.
 #[derive(Debug)]
@@ -40,8 +40,8 @@ pub(crate) enum TaskResult {
         upload: Option<Upload>,
         /// Size of the response.
         bytes: usize,
-        channel: ResponseChannel<Reply>,
-        response: Reply,
+        channel: ResponseChannel<Response>,
+        response: Response,
     },
     /// A block announcement passed or failed the checks for relay.
     AnnouncementChecked {

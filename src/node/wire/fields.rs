@@ -52,6 +52,30 @@ pub(super) fn array32(field: &'static str, bytes: &[u8]) -> Result<[u8; 32], Wir
     })
 }
 
+/// Concatenates items of `N` bytes into one field.
+pub(super) fn join<T: Copy, const N: usize>(items: &[T], encode: fn(T) -> [u8; N]) -> Vec<u8> {
+    items.iter().copied().flat_map(encode).collect()
+}
+
+/// Splits a field into at most `limit` items of `N` bytes.
+pub(super) fn split<T, const N: usize>(
+    field: &'static str,
+    bytes: &[u8],
+    limit: usize,
+    decode: fn([u8; N]) -> T,
+) -> Result<Vec<T>, WireError> {
+    let (items, rest) = bytes.as_chunks::<N>();
+    check_limit(field, items.len(), limit)?;
+    if !rest.is_empty() {
+        return Err(WireError::Length {
+            field,
+            expected: N,
+            found: rest.len(),
+        });
+    }
+    Ok(items.iter().copied().map(decode).collect())
+}
+
 /// Deserializes a consensus type that must occupy all of `bytes`.
 pub(super) fn consensus<T: Decode>(what: &'static str, bytes: &[u8]) -> Result<T, WireError> {
     T::from_bytes(bytes).map_err(|source| WireError::Consensus { what, source })

@@ -1,13 +1,16 @@
 //! Blocks responses whose blocks stay serialized, with the signature hints of protocol version 2.
 
 use prost::Message;
+use prost::encoding::{WireType, encode_key, encode_varint};
 
 use super::error::WireError;
 use super::fields::{check_count, check_limit};
-use super::limits::{MAX_BLOCK_BYTES, MAX_BLOCKS};
-use super::messages::{BLOCKS_FIELD, Protocol, Response};
+use super::gossip::{BlockGossip, CompactBlock};
+use super::limits::{MAX_BLOCK_BYTES, MAX_BLOCKS, MAX_BLOCKS_RESPONSE};
 use super::proto;
 
+/// Protobuf field number of `BlocksResponse.blocks`.
+const BLOCKS_FIELD: u32 = 1;
 /// Protobuf field number of `HintedBlocksResponse.hints`.
 const HINTS_FIELD: u32 = 3;
 
@@ -29,13 +32,15 @@ impl HintedBlock {
 }
 
 /// A response in version 2 of the `blocks` protocol. It has the size limit of version 1, and the
-/// same encoding of [`Response::RateLimited`].
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// same encoding of `rate_limited`.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct HintedBlocks {
     /// The blocks, in request order.
     pub blocks: Vec<HintedBlock>,
     /// Whether the server left this response's size out of the requester's quota.
     pub is_unmetered: bool,
+    /// The first requested block, in place of `blocks`.
+    pub compact: Option<Box<CompactBlock>>,
 }
 
 impl HintedBlocks {
@@ -45,12 +50,14 @@ impl HintedBlocks {
         let (blocks, mut hints): (Vec<_>, Vec<_>) = parts.unzip();
         let last_hinted = hints.iter().rposition(|hints| !hints.is_empty());
         hints.truncate(last_hinted.map_or(0, |index| index + 1));
+        let compact = self.compact.map(|it| BlockGossip::Compact(*it).encode());
         let rest = proto::HintedBlocksResponse {
             hints,
             unmetered: self.is_unmetered,
+            compact_block: compact.unwrap_or_default(),
             ..Default::default()
         };
-        let mut pieces = Response::RawBlocks(blocks).into_pieces(Protocol::Blocks);
+        let mut pieces = encode_version_1(blocks);
         pieces.push(rest.encode_to_vec());
         pieces
     }
@@ -62,46 +69,80 @@ impl HintedBlocks {
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>, WireError> {
         check_size(bytes)?;
         check_count(bytes, HINTS_FIELD, "hints", MAX_BLOCKS)?;
-        Self::from_message(proto::HintedBlocksResponse::decode(bytes)?)
+        let message = proto::HintedBlocksResponse::decode(bytes)?;
+        if message.rate_limited {
+            return Ok(None);
+        }
+        check_blocks(&message.blocks)?;
+        let mut compact = None;
+        if message.blocks.is_empty() && !message.compact_block.is_empty() {
+            let BlockGossip::Compact(block) = BlockGossip::decode(&message.compact_block)? else {
+                return Err(WireError::Missing("a compact block"));
+            };
+            compact = Some(Box::new(block));
+        }
+        Ok(Some(Self {
+            blocks: pair(message.blocks, message.hints),
+            is_unmetered: message.unmetered,
+            compact,
+        }))
     }
 
     /// Like [`Self::decode`], for a version 1 response.
     pub(crate) fn decode_unhinted(bytes: &[u8]) -> Result<Option<Self>, WireError> {
-        check_size(bytes)?;
-        let message = proto::BlocksResponse::decode(bytes)?;
-        Self::from_message(proto::HintedBlocksResponse {
-            blocks: message.blocks,
-            rate_limited: message.rate_limited,
-            ..Default::default()
-        })
-    }
-
-    fn from_message(message: proto::HintedBlocksResponse) -> Result<Option<Self>, WireError> {
-        if message.rate_limited {
-            return Ok(None);
-        }
-        let mut hints = message.hints.into_iter();
-        let mut blocks = Vec::with_capacity(message.blocks.len());
-        for block in message.blocks {
-            check_limit("block", block.len(), MAX_BLOCK_BYTES)?;
-            let hints = hints.next().unwrap_or_default();
-            blocks.push(HintedBlock { block, hints });
-        }
-        Ok(Some(Self {
-            blocks,
-            is_unmetered: message.unmetered,
+        Ok(decode_version_1(bytes)?.map(|blocks| Self {
+            blocks: pair(blocks, Vec::new()),
+            ..Self::default()
         }))
     }
 }
 
+/// Returns buffers whose concatenation is the encoding. The blocks are not copied.
+pub(super) fn encode_version_1(blocks: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    let mut pieces = Vec::with_capacity(2 * blocks.len());
+    for block in blocks {
+        let mut head: Vec<u8> = Vec::new();
+        encode_key(BLOCKS_FIELD, WireType::LengthDelimited, &mut head);
+        encode_varint(block.len() as u64, &mut head);
+        pieces.extend([head, block]);
+    }
+    pieces
+}
+
+/// Returns the serialized blocks, or `None` if the request was rate-limited.
+pub(super) fn decode_version_1(bytes: &[u8]) -> Result<Option<Vec<Vec<u8>>>, WireError> {
+    check_size(bytes)?;
+    let message = proto::BlocksResponse::decode(bytes)?;
+    if message.rate_limited {
+        return Ok(None);
+    }
+    check_blocks(&message.blocks)?;
+    Ok(Some(message.blocks))
+}
+
+fn pair(blocks: Vec<Vec<u8>>, hints: Vec<Vec<u8>>) -> Vec<HintedBlock> {
+    let mut hints = hints.into_iter();
+    let with_hints = |block| HintedBlock {
+        block,
+        hints: hints.next().unwrap_or_default(),
+    };
+    blocks.into_iter().map(with_hints).collect()
+}
+
+fn check_blocks(blocks: &[Vec<u8>]) -> Result<(), WireError> {
+    let check = |block: &Vec<u8>| check_limit("block", block.len(), MAX_BLOCK_BYTES);
+    blocks.iter().try_for_each(check)
+}
+
 fn check_size(bytes: &[u8]) -> Result<(), WireError> {
-    check_limit("response", bytes.len(), Protocol::Blocks.max_response())?;
+    check_limit("response", bytes.len(), MAX_BLOCKS_RESPONSE)?;
     check_count(bytes, BLOCKS_FIELD, "blocks", MAX_BLOCKS)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::{Protocol, Response};
 
     /// A response with blocks and hints of the given lengths.
     fn response(sizes: &[(usize, usize)]) -> HintedBlocks {
@@ -111,7 +152,7 @@ mod tests {
         });
         HintedBlocks {
             blocks: blocks.collect(),
-            is_unmetered: false,
+            ..HintedBlocks::default()
         }
     }
 
@@ -137,18 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn encodings_of_both_versions_are_fixed() {
-        let mut sent = response(&[(1, 0), (2, 1), (1, 0)]);
-        sent.is_unmetered = true;
-        let blocks = [0x0a, 1, 7, 0x0a, 2, 7, 7, 0x0a, 1, 7];
-        let rest = [0x1a, 0, 0x1a, 1, 9, 0x20, 1];
-        assert_eq!(encode(&sent), [&blocks[..], &rest[..]].concat());
-        let unhinted = Response::RawBlocks(vec![vec![7], vec![7, 7], vec![7]]);
-        assert_eq!(unhinted.into_pieces(Protocol::Blocks).concat(), blocks);
-    }
-
-    #[test]
-    fn version_1_ignores_the_new_fields() {
+    fn version_1_ignores_the_fields_of_version_2() {
         let mut sent = response(&[(200, 32)]);
         sent.is_unmetered = true;
         let received = HintedBlocks::decode_unhinted(&encode(&sent)).unwrap();

@@ -3,37 +3,93 @@
 use std::sync::Arc;
 
 use prost::Message;
-use quarry_core::primitives::{Encode, Transaction};
+use quarry_core::primitives::{Encode, Transaction, Txid};
 
 use super::{
     error::WireError,
-    fields::{array32, check_count, consensus},
-    limits::MAX_MEMPOOL_PAGE_TRANSACTIONS,
+    fields::{array32, check_count, consensus, join, split},
+    limits::{MAX_MEMPOOL_BUCKETS, MAX_MEMPOOL_IDS, MAX_MEMPOOL_PAGE_TRANSACTIONS},
     proto,
 };
 
 /// An opaque pagination cursor, meaningful only to the peer that issued it.
 pub type MempoolCursor = [u8; 32];
 
-/// One page of a peer's mempool.
+/// A request for a part of a peer's mempool. A basic peer knows only [`Self::Page`].
 #[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MempoolRequest {
+    /// The page after a cursor, or the first page.
+    Page(Option<MempoolCursor>),
+    /// The IDs of such a page, among the transactions that pass the filter.
+    Ids(Option<MempoolCursor>, MempoolFilter),
+    /// These transactions, with their ages.
+    Transactions(Vec<Txid>),
+}
+
+/// Selects the transactions that the requester may lack and would accept.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MempoolFilter {
+    /// The digests of the buckets of the requester's mempool; at least one.
+    pub buckets: Vec<u64>,
+    /// In sat/kvB.
+    pub min_fee_rate: u64,
+    /// Seconds since a transaction entered the responder's mempool.
+    pub min_age: u32,
+    /// In seconds.
+    pub max_age: u32,
+}
+
+/// One page of a peer's mempool.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MempoolPage {
     /// The transactions, parents before children. A page can be empty even if more follow.
     pub transactions: Vec<Arc<Transaction>>,
     /// The cursor for the next page, or `None` on the last page.
     pub next: Option<MempoolCursor>,
+    /// For [`MempoolRequest::Ids`], in place of `transactions`.
+    pub txids: Vec<Txid>,
+    /// For [`MempoolRequest::Transactions`]: each transaction's age in seconds.
+    pub ages: Vec<u32>,
 }
 
-pub(super) fn encode_request(after: Option<&MempoolCursor>) -> Vec<u8> {
-    proto::MempoolRequest {
-        after: cursor_bytes(after),
-        ..Default::default()
+impl MempoolRequest {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut message = proto::MempoolRequest::default();
+        match self {
+            Self::Page(after) => message.after = cursor_bytes(after.as_ref()),
+            Self::Ids(after, filter) => {
+                message.after = cursor_bytes(after.as_ref());
+                message.filter = Some(proto::MempoolFilter {
+                    buckets: join(&filter.buckets, u64::to_be_bytes),
+                    min_fee_rate: filter.min_fee_rate,
+                    min_age: filter.min_age,
+                    max_age: filter.max_age,
+                });
+            }
+            Self::Transactions(txids) => message.txids = join(txids, Txid::to_bytes),
+        }
+        message.encode_to_vec()
     }
-    .encode_to_vec()
-}
 
-pub(super) fn decode_request(bytes: &[u8]) -> Result<Option<MempoolCursor>, WireError> {
-    cursor("after", &proto::MempoolRequest::decode(bytes)?.after)
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        let message = proto::MempoolRequest::decode(bytes)?;
+        let after = cursor("after", &message.after)?;
+        match message.filter {
+            Some(filter) if filter.buckets.is_empty() => Err(WireError::Missing("buckets")),
+            Some(filter) => {
+                let limit = MAX_MEMPOOL_BUCKETS;
+                let filter = MempoolFilter {
+                    buckets: split("buckets", &filter.buckets, limit, u64::from_be_bytes)?,
+                    min_fee_rate: filter.min_fee_rate,
+                    min_age: filter.min_age,
+                    max_age: filter.max_age,
+                };
+                Ok(Self::Ids(after, filter))
+            }
+            None if message.txids.is_empty() => Ok(Self::Page(after)),
+            None => txids(&message.txids).map(Self::Transactions),
+        }
+    }
 }
 
 pub(super) fn encode_response(page: &MempoolPage) -> Vec<u8> {
@@ -41,7 +97,9 @@ pub(super) fn encode_response(page: &MempoolPage) -> Vec<u8> {
     proto::MempoolResponse {
         transactions: transactions.map(|one| one.to_bytes()).collect(),
         next: cursor_bytes(page.next.as_ref()),
-        ..Default::default()
+        rate_limited: false,
+        txids: join(&page.txids, Txid::to_bytes),
+        ages: join(&page.ages, u32::to_be_bytes),
     }
     .encode_to_vec()
 }
@@ -50,6 +108,8 @@ pub(super) fn encode_response(page: &MempoolPage) -> Vec<u8> {
 pub(super) fn decode_response(bytes: &[u8]) -> Result<Option<MempoolPage>, WireError> {
     check_count(bytes, 1, "transactions", MAX_MEMPOOL_PAGE_TRANSACTIONS)?;
     let message = proto::MempoolResponse::decode(bytes)?;
+    let txids = txids(&message.txids)?;
+    let ages = split("ages", &message.ages, MAX_MEMPOOL_IDS, u32::from_be_bytes)?;
     if message.rate_limited {
         return Ok(None);
     }
@@ -58,7 +118,13 @@ pub(super) fn decode_response(bytes: &[u8]) -> Result<Option<MempoolPage>, WireE
     Ok(Some(MempoolPage {
         transactions: transactions.collect::<Result<_, _>>()?,
         next: cursor("next", &message.next)?,
+        txids,
+        ages,
     }))
+}
+
+fn txids(bytes: &[u8]) -> Result<Vec<Txid>, WireError> {
+    split("txids", bytes, MAX_MEMPOOL_IDS, Txid::from_bytes)
 }
 
 fn cursor_bytes(cursor: Option<&MempoolCursor>) -> Vec<u8> {
@@ -74,6 +140,7 @@ fn cursor(field: &'static str, bytes: &[u8]) -> Result<Option<MempoolCursor>, Wi
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
     use quarry_core::primitives::{OutPoint, Script, TxIn};
 
     use super::*;
@@ -92,7 +159,7 @@ mod tests {
             lock_time: 9,
         });
         for next in [None, Some([7; 32])] {
-            let request = Request::Mempool(next);
+            let request = Request::Mempool(MempoolRequest::Page(next));
             let bytes = request.encode();
             assert!(bytes.len() <= Protocol::Mempool.max_request());
             let again = Request::decode(Protocol::Mempool, &bytes);
@@ -101,6 +168,7 @@ mod tests {
                 let page = MempoolPage {
                     transactions: vec![Arc::clone(&transaction); count],
                     next,
+                    ..MempoolPage::default()
                 };
                 let bytes = Response::Mempool(page.clone()).encode(Protocol::Mempool);
                 match Response::decode(Protocol::Mempool, &bytes)
@@ -117,5 +185,53 @@ mod tests {
         }
         .encode_to_vec();
         assert!(Request::decode(Protocol::Mempool, &odd).is_err());
+    }
+
+    fn ids(count: usize) -> Vec<Txid> {
+        vec![Txid::from_bytes([7; 32]); count]
+    }
+
+    fn want_ids(buckets: usize) -> MempoolRequest {
+        let filter = MempoolFilter {
+            buckets: vec![u64::MAX - 1; buckets],
+            min_fee_rate: u64::MAX,
+            min_age: 20,
+            max_age: u32::MAX,
+        };
+        MempoolRequest::Ids(Some([1; 32]), filter)
+    }
+
+    #[test]
+    fn longest_lists_fit_their_messages() {
+        let wanted = MempoolRequest::Transactions(ids(MAX_MEMPOOL_IDS));
+        for request in [want_ids(MAX_MEMPOOL_BUCKETS), wanted].map(Request::Mempool) {
+            let decoded = Request::decode(Protocol::Mempool, &request.encode());
+            assert_eq!(decoded.unwrap(), request);
+        }
+        let page = MempoolPage {
+            transactions: Vec::new(),
+            next: Some([2; 32]),
+            txids: ids(MAX_MEMPOOL_IDS),
+            ages: vec![9; MAX_MEMPOOL_IDS],
+        };
+        let decoded = Response::decode(Protocol::Mempool, &encode_response(&page));
+        assert!(matches!(decoded, Ok(Response::Mempool(it)) if it == page));
+    }
+
+    #[test]
+    fn lists_beyond_their_limits_are_rejected() {
+        let wanted = MempoolRequest::Transactions(ids(MAX_MEMPOOL_IDS + 1));
+        for request in [want_ids(0), want_ids(MAX_MEMPOOL_BUCKETS + 1), wanted] {
+            assert!(MempoolRequest::decode(&request.encode()).is_err());
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn txids_decode_only_whole(txids in prop::collection::vec(any::<u8>(), 0..100)) {
+            let is_whole = txids.len() % 32 == 0;
+            let page = proto::MempoolResponse { txids, ..Default::default() };
+            prop_assert_eq!(decode_response(&page.encode_to_vec()).is_ok(), is_whole);
+        }
     }
 }

@@ -6,8 +6,8 @@
 //! consensus validation.
 //!
 //! The schema is `proto/quarry.proto`, and the size limits are in [`limits`]. Request-response
-//! messages are in `messages`, `hinted_blocks`, `block_transactions`, `mempool` and `addresses`;
-//! their optional fields are in `extension`, and gossipsub messages are in `gossip`.
+//! messages are in `messages`, `hinted_blocks`, `block_transactions`, `mempool` and `addresses`.
+//! Gossipsub messages are in `gossip`.
 
 pub mod limits;
 
@@ -15,7 +15,6 @@ mod addresses;
 mod block_transactions;
 mod compat;
 mod error;
-mod extension;
 mod fields;
 mod gossip;
 mod hinted_blocks;
@@ -28,12 +27,9 @@ mod tests;
 pub use addresses::PeerAddress;
 pub use block_transactions::BlockTransactionsRequest;
 pub use error::WireError;
-pub(crate) use extension::{Extension, MempoolFilter};
 pub use gossip::{BlockGossip, CompactBlock, decode_transaction_batch, encode_transaction_batch};
-// Public only for the fuzz targets and the integration tests.
-#[doc(hidden)]
 pub use hinted_blocks::{HintedBlock, HintedBlocks};
-pub use mempool::{MempoolCursor, MempoolPage};
+pub use mempool::{MempoolCursor, MempoolFilter, MempoolPage, MempoolRequest};
 pub use messages::{HeadersRequest, Protocol, Request, Response, Status};
 
 #[allow(deprecated)]

@@ -40,6 +40,8 @@ fn status() -> Status {
         best_height: 77,
         total_work: Work::from_be_bytes([4; 32]),
         agent: "q".into(),
+        mempool_digest: None,
+        is_optional: false,
     }
 }
 
@@ -58,32 +60,26 @@ fn compact_block() -> (CompactBlock, String) {
     (compact, text)
 }
 
-fn read_request(protocol: Protocol, text: &str) -> Option<(Request, Option<Extension>)> {
-    let request = Request::decode(protocol, &bytes(text)).ok()?;
-    Some((request, Extension::of_request(protocol, &bytes(text)).ok()?))
+fn read_request(protocol: Protocol, text: &str) -> Option<Request> {
+    Request::decode(protocol, &bytes(text)).ok()
 }
 
 /// Responses cannot be compared, so this returns the debug text.
 fn read_response(protocol: Protocol, text: &str) -> Option<String> {
     let response = Response::decode(protocol, &bytes(text)).ok()?;
-    let extension = Extension::of_response(protocol, &bytes(text)).ok()?;
-    Some(format!("{:?}", (response, extension)))
+    Some(format!("{response:?}"))
 }
 
 #[track_caller]
-fn pin_request(request: Request, extension: Option<Extension>, text: &str) {
-    let appended = extension.clone().map(Extension::encode).unwrap_or_default();
-    assert_eq!([request.encode(), appended].concat(), bytes(text));
-    let decoded = read_request(request.protocol(), text);
-    assert_eq!(decoded, Some((request, extension)));
+fn pin_request(request: Request, text: &str) {
+    assert_eq!(request.encode(), bytes(text));
+    assert_eq!(read_request(request.protocol(), text), Some(request));
 }
 
 #[track_caller]
-fn pin_response(protocol: Protocol, response: Response, extension: Option<Extension>, text: &str) {
-    let appended = extension.clone().map(Extension::encode).unwrap_or_default();
-    assert_eq!([response.encode(protocol), appended].concat(), bytes(text));
-    let expected = format!("{:?}", (response, extension));
-    assert_eq!(read_response(protocol, text), Some(expected));
+fn pin_response(protocol: Protocol, response: Response, text: &str) {
+    assert_eq!(read_response(protocol, text), Some(format!("{response:?}")));
+    assert_eq!(response.into_pieces(protocol).concat(), bytes(text));
 }
 
 #[test]
@@ -94,27 +90,22 @@ fn status_fields_have_fixed_bytes() {
         (Some(0), true, "4208 0000000000000000 5001"),
     ] {
         let text = format!("{STATUS} {fields}");
-        let extension = mempool_digest.map(|mempool_digest| Extension::Status {
+        let status = Status {
             mempool_digest,
             is_optional,
-        });
-        pin_request(Request::Status(status()), extension.clone(), &text);
-        pin_response(
-            Protocol::Status,
-            Response::Status(status()),
-            extension,
-            &text,
-        );
+            ..status()
+        };
+        pin_request(Request::Status(status.clone()), &text);
+        pin_response(Protocol::Status, Response::Status(status), &text);
     }
 }
 
 #[test]
 fn rejections_have_fixed_bytes() {
-    let full = Some(Extension::Full);
-    pin_response(Protocol::Status, Response::RateLimited, full, "3801 4801");
+    pin_response(Protocol::Status, Response::Full, "3801 4801");
     let texts = ["3801", "1001", "1001", "1001", "1801", "1001"];
     for (protocol, text) in Protocol::ALL.into_iter().zip(texts) {
-        pin_response(protocol, Response::RateLimited, None, text);
+        pin_response(protocol, Response::RateLimited, text);
     }
 }
 
@@ -124,15 +115,15 @@ fn headers_request_has_fixed_bytes() {
         locator: vec![BlockHash::from_bytes([5; 32])],
         stop: BlockHash::from_bytes([6; 32]),
     });
-    pin_request(request, None, &format!("0a20 {FIVES} 1220 {SIXES}"));
+    pin_request(request, &format!("0a20 {FIVES} 1220 {SIXES}"));
 }
 
 #[test]
 fn blocks_requests_have_fixed_bytes() {
     for (compact, field) in [(false, ""), (true, "1001")] {
-        let request = Request::Blocks(vec![BlockHash::from_bytes([5; 32])]);
-        let extension = compact.then_some(Extension::WantCompact);
-        pin_request(request, extension, &format!("0a20 {FIVES} {field}"));
+        let hashes = vec![BlockHash::from_bytes([5; 32])];
+        let request = Request::Blocks { hashes, compact };
+        pin_request(request, &format!("0a20 {FIVES} {field}"));
     }
 }
 
@@ -145,22 +136,29 @@ fn hints_have_fixed_bytes() {
     let response = HintedBlocks {
         blocks: vec![block(&[7], &[]), block(&[7, 7], &[9]), block(&[7], &[])],
         is_unmetered: true,
+        compact: None,
     };
     let encoded = bytes("0a01 07 0a02 0707 0a01 07 1a00 1a01 09 2001");
     assert_eq!(response.clone().into_pieces().concat(), encoded);
     assert_eq!(HintedBlocks::decode(&encoded).unwrap(), Some(response));
+    let version_1 = Response::RawBlocks(vec![vec![7], vec![7, 7], vec![7]]);
+    pin_response(Protocol::Blocks, version_1, "0a01 07 0a02 0707 0a01 07");
 }
 
 #[test]
 fn compact_block_response_has_fixed_bytes() {
     let (compact, text) = compact_block();
     let encoded = bytes(&format!("2a9901 {text}"));
-    let blocks = Response::RawBlocks(Vec::new()).encode(Protocol::Blocks);
-    let extension = Extension::Compact(Box::new(compact.clone()));
-    assert_eq!([blocks, extension.encode()].concat(), encoded);
-    assert_eq!(Extension::compact_block(&encoded).unwrap(), Some(compact));
+    let response = HintedBlocks {
+        compact: Some(Box::new(compact)),
+        ..HintedBlocks::default()
+    };
+    assert_eq!(response.clone().into_pieces().concat(), encoded);
+    assert_eq!(HintedBlocks::decode(&encoded).unwrap(), Some(response));
+    let beside_block = HintedBlocks::decode(&bytes("0a01 07 2a01 00")).unwrap();
+    assert_eq!(beside_block.unwrap().compact, None);
     let header_only = bytes(&format!("2a52 1250 {HEADER}"));
-    assert!(Extension::compact_block(&header_only).is_err());
+    assert!(HintedBlocks::decode(&header_only).is_err());
 }
 
 #[test]
@@ -173,47 +171,49 @@ fn mempool_requests_have_fixed_bytes() {
         max_age: 300,
     };
     let txids = vec![Txid::from_bytes([6; 32])];
-    let (ids, wanted) = (
-        Extension::WantIds(filter),
-        Extension::WantTransactions(txids),
-    );
-    for (after, extension, text) in [
-        (None, None, String::new()),
-        (after, None, format!("0a20 {FIVES}")),
-        (after, Some(ids), format!("0a20 {FIVES} {FILTER}")),
-        (None, Some(wanted), format!("1a20 {SIXES}")),
+    for (request, text) in [
+        (MempoolRequest::Page(None), String::new()),
+        (MempoolRequest::Page(after), format!("0a20 {FIVES}")),
+        (
+            MempoolRequest::Ids(after, filter),
+            format!("0a20 {FIVES} {FILTER}"),
+        ),
+        (MempoolRequest::Transactions(txids), format!("1a20 {SIXES}")),
     ] {
-        pin_request(Request::Mempool(after), extension, &text);
+        pin_request(Request::Mempool(request), &text);
     }
 }
 
 #[test]
 fn mempool_responses_have_fixed_bytes() {
-    let page = |transactions, next| Response::Mempool(MempoolPage { transactions, next });
-    let ids = Some(Extension::Ids(vec![Txid::from_bytes([6; 32])]));
-    let text = format!("1220 {FIVES} 2220 {SIXES}");
-    pin_response(Protocol::Mempool, page(vec![], Some([5; 32])), ids, &text);
-    let aged = page(vec![Arc::new(transaction())], None);
-    let ages = Some(Extension::Ages(vec![258]));
-    let text = format!("0a34 {TRANSACTION} 2a04 00000102");
-    pin_response(Protocol::Mempool, aged, ages, &text);
-    pin_response(Protocol::Mempool, page(vec![], None), None, "");
+    let ids = MempoolPage {
+        next: Some([5; 32]),
+        txids: vec![Txid::from_bytes([6; 32])],
+        ..MempoolPage::default()
+    };
+    let aged = MempoolPage {
+        transactions: vec![Arc::new(transaction())],
+        ages: vec![258],
+        ..MempoolPage::default()
+    };
+    for (page, text) in [
+        (ids, format!("1220 {FIVES} 2220 {SIXES}")),
+        (aged, format!("0a34 {TRANSACTION} 2a04 00000102")),
+        (MempoolPage::default(), String::new()),
+    ] {
+        pin_response(Protocol::Mempool, Response::Mempool(page), &text);
+    }
 }
 
 #[test]
 fn address_messages_have_fixed_bytes() {
-    pin_request(Request::Addresses(64), None, "0840");
+    pin_request(Request::Addresses(64), "0840");
     let response = Response::Addresses(vec![PeerAddress {
         peer: vec![1],
         address: vec![2],
         last_seen: 300,
     }]);
-    pin_response(
-        Protocol::Addresses,
-        response,
-        None,
-        "0a09 0a0101 120102 18ac02",
-    );
+    pin_response(Protocol::Addresses, response, "0a09 0a0101 120102 18ac02");
 }
 
 #[test]

@@ -56,7 +56,7 @@ pub fn honest(chain: &ChainReader) -> Responder {
             &request.stop,
             2_000,
         ))),
-        Request::Blocks(hashes) => {
+        Request::Blocks { hashes, .. } => {
             let blocks = hashes.iter().filter_map(|hash| chain.raw_block(hash).ok()?);
             Some(Response::RawBlocks(blocks.collect()))
         }
@@ -64,7 +64,7 @@ pub fn honest(chain: &ChainReader) -> Responder {
     })
 }
 
-/// Returns the status message that a node with this chain would send.
+/// Returns the status message that a basic peer with this chain would send.
 pub fn status(chain: &ChainReader) -> Status {
     let tip = chain.tip();
     Status {
@@ -74,6 +74,8 @@ pub fn status(chain: &ChainReader) -> Status {
         best_height: tip.height,
         total_work: tip.chainwork,
         agent: "hostile".into(),
+        mempool_digest: None,
+        is_optional: false,
     }
 }
 

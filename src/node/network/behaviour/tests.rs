@@ -17,7 +17,9 @@ use crate::network::relay::gossip::Heartbeat;
 use crate::network::req_resp::{Envelope, Version};
 use crate::network::testing::listen;
 use crate::network::transport::{Bandwidth, Shaper};
-use crate::wire::{BlockTransactionsRequest, HeadersRequest, Protocol, Request, Response};
+use crate::wire::{
+    BlockTransactionsRequest, HeadersRequest, MempoolRequest, Protocol, Request, Response,
+};
 
 /// Upper bound on every wait, to turn a hang into a failure.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -95,16 +97,21 @@ fn request(protocol: Protocol) -> Request {
             best_height: 1,
             total_work: quarry_core::primitives::Work::from_be_bytes([0; 32]),
             agent: String::new(),
+            mempool_digest: None,
+            is_optional: false,
         }),
         Protocol::Headers => Request::Headers(HeadersRequest {
             locator: vec![hash],
             stop: hash,
         }),
-        Protocol::Blocks => Request::Blocks(vec![hash]),
+        Protocol::Blocks => Request::Blocks {
+            hashes: vec![hash],
+            compact: false,
+        },
         Protocol::BlockTransactions => {
             Request::BlockTransactions(BlockTransactionsRequest::new(hash, vec![1]).unwrap())
         }
-        Protocol::Mempool => Request::Mempool(None),
+        Protocol::Mempool => Request::Mempool(MempoolRequest::Page(None)),
         Protocol::Addresses => Request::Addresses(1),
     }
 }
@@ -177,7 +184,7 @@ async fn concurrent_requests_in_both_directions_are_served() {
                     let swarm = if at_a { &mut a } else { &mut b };
                     let behaviour = swarm.behaviour_mut().requests(protocol);
                     behaviour
-                        .send_response(channel, Response::RateLimited.into())
+                        .send_response(channel, Response::RateLimited)
                         .unwrap();
                 }
             }

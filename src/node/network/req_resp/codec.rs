@@ -10,10 +10,10 @@ use itertools::Itertools;
 use libp2p::{StreamProtocol, request_response};
 
 use super::deadline::Deadline;
-use super::message::{Envelope, Received, Reply, Version};
+use super::message::{Envelope, Received, Version};
 use super::meter::ReceivedBytes;
 use crate::network::limits::request_timeout;
-use crate::wire::{Extension, Protocol, Request, Response, WireError};
+use crate::wire::{Protocol, Request, Response, WireError};
 
 /// Growth increment of the read buffer, in bytes.
 const STEP: usize = 64 << 10;
@@ -155,7 +155,7 @@ impl From<WireError> for io::Error {
 impl request_response::Codec for Codec {
     type Protocol = StreamProtocol;
     type Request = Received;
-    type Response = Reply;
+    type Response = Response;
 
     async fn read_request<T>(&mut self, id: &StreamProtocol, io: &mut T) -> io::Result<Received>
     where
@@ -164,10 +164,8 @@ impl request_response::Codec for Codec {
         let (limit, uncounted) = (self.protocol.max_request(), ReceivedBytes::default());
         match read_frame(io, limit, self.deadline(), &uncounted).await {
             Ok(frame) => {
-                let envelope = Request::decode(self.protocol, &frame).and_then(|request| {
-                    let extension = Extension::of_request(self.protocol, &frame)?;
-                    Ok(Envelope::new(request, version_of(id)).with(extension))
-                });
+                let request = Request::decode(self.protocol, &frame);
+                let envelope = request.map(|request| Envelope::new(request, version_of(id)));
                 Ok(envelope.map_err(|error| error.to_string()))
             }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(Err(error.to_string())),
@@ -175,20 +173,16 @@ impl request_response::Codec for Codec {
         }
     }
 
-    async fn read_response<T>(&mut self, id: &StreamProtocol, io: &mut T) -> io::Result<Reply>
+    async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Response>
     where
         T: AsyncRead + Unpin + Send,
     {
         let limit = self.protocol.max_response();
         let frame = read_frame(io, limit, self.deadline(), &self.response_bytes).await?;
         if self.protocol == Protocol::Blocks {
-            return Ok(Reply::EncodedBlocks(version_of(id), frame));
+            return Ok(Response::EncodedBlocks(frame));
         }
-        let response = Response::decode(self.protocol, &frame)?;
-        Ok(match Extension::of_response(self.protocol, &frame)? {
-            Some(extension) => Reply::Extended(response, extension),
-            None => response.into(),
-        })
+        Ok(Response::decode(self.protocol, &frame)?)
     }
 
     async fn write_request<T>(
@@ -202,8 +196,7 @@ impl request_response::Codec for Codec {
     {
         let envelope = request.map_err(invalid)?;
         self.response_bytes = envelope.response_bytes;
-        let mut chunks = vec![envelope.request.encode()];
-        chunks.extend(envelope.extension.map(Extension::encode));
+        let chunks = vec![envelope.request.encode()];
         write_frame(io, chunks, self.protocol.max_request(), self.deadline()).await
     }
 
@@ -211,7 +204,7 @@ impl request_response::Codec for Codec {
         &mut self,
         _: &StreamProtocol,
         io: &mut T,
-        response: Reply,
+        response: Response,
     ) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,

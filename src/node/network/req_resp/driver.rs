@@ -21,14 +21,14 @@ use crate::network::peers::{Misbehavior, Peer};
 use crate::network::relay::compact::{CompactBlocks, pick};
 use crate::network::relay::driver::mempool_responses;
 use crate::network::req_resp::{
-    BudgetAction, DeferredRequest, Envelope, InboundRequests, Query, QueuedRequest, Reply, Ticket,
+    BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Ticket,
 };
 use crate::network::sync::PeerKey;
 use crate::network::sync::driver::block_responses;
 use crate::network::task_result::TaskResult;
 use crate::wire::limits::{MAX_BLOCK_BYTES, MAX_HEADERS};
 use crate::wire::{
-    BlockTransactionsRequest, Extension, HeadersRequest, Protocol, Request, Response,
+    BlockTransactionsRequest, HeadersRequest, MempoolRequest, Protocol, Request, Response,
 };
 
 /// Consecutive rate-limited requests that count as misbehavior. Honest nodes stay within 80% of the
@@ -57,7 +57,7 @@ impl RequestServer {
         id: PeerId,
         request: InboundRequestId,
         query: Query,
-        channel: ResponseChannel<Reply>,
+        channel: ResponseChannel<Response>,
     ) {
         if let Some(peer) = ctx.peers.get_mut(&id) {
             peer.serving += 1;
@@ -104,7 +104,7 @@ impl RequestServer {
         id: PeerId,
         request: InboundRequestId,
         query: Query,
-        channel: ResponseChannel<Reply>,
+        channel: ResponseChannel<Response>,
     ) {
         let in_memory = in_memory_block(ctx, compact, &query);
         let peer = ctx.peers.get(&id);
@@ -162,26 +162,19 @@ impl RequestServer {
             let upload = (!is_trusted).then(|| Upload::of(&query, &reader));
             let response = match query {
                 _ if upload.is_some_and(|kind| !available.contains(&kind)) => {
-                    Ok(Response::RateLimited.into())
+                    Ok(Response::RateLimited)
                 }
                 Query::Headers(HeadersRequest { locator, stop }) => Ok(Response::Headers(
                     reader.headers_after(&locator, &stop, MAX_HEADERS),
-                )
-                .into()),
+                )),
                 Query::Blocks(hashes, version) => {
                     block_responses::build(&reader, &hashes, version, budget)
                 }
                 Query::CompactBlock(hash) => block_responses::build_compact(&reader, hash, budget),
                 Query::BlockTransactions(request) => {
-                    block_transactions(&reader, in_memory.as_deref(), &request).map(Reply::from)
+                    block_transactions(&reader, in_memory.as_deref(), &request)
                 }
-                Query::Mempool(after) => Ok(mempool_responses::page(&mempool, after, budget)),
-                Query::MempoolIds(after, filter) => {
-                    Ok(mempool_responses::ids(&mempool, after, filter))
-                }
-                Query::MempoolTransactions(txids) => {
-                    Ok(mempool_responses::transactions(&mempool, txids, budget))
-                }
+                Query::Mempool(request) => Ok(mempool_responses::build(&mempool, request, budget)),
             };
             match response {
                 Ok(response) => TaskResult::ResponseBuilt {
@@ -255,7 +248,7 @@ impl RequestServer {
 
 /// Applies a peer's concurrency limit and quotas to a request. Returns false if the request must be
 /// rejected as rate-limited.
-pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, envelope: &Envelope) -> bool {
+pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> bool {
     // The stream limits and the response budget still bound an allowed peer's requests.
     if ctx.is_allowed(&id) {
         return true;
@@ -264,15 +257,15 @@ pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, envelope: &Envelope) -
     let Some(peer) = ctx.peers.get_mut(&id) else {
         return false;
     };
-    let is_busy = match envelope.request {
+    let is_busy = match request {
         // These are served immediately and need no slot.
         Request::Status(_) | Request::Addresses(_) => false,
         Request::Headers(_)
-        | Request::Blocks(_)
+        | Request::Blocks { .. }
         | Request::BlockTransactions(_)
         | Request::Mempool(_) => peer.serving >= MAX_SERVING_PER_PEER,
     };
-    if !is_busy && admit(peer, now, envelope) {
+    if !is_busy && admit(peer, now, request) {
         peer.rate_limited = 0;
         return true;
     }
@@ -293,21 +286,19 @@ pub(crate) fn grants_compact_block(ctx: &mut Context, id: &PeerId) -> bool {
 }
 
 /// Charges a request's fixed cost to the peer's quota. Returns false if the quota is exhausted.
-fn admit(peer: &mut Peer, now: Duration, envelope: &Envelope) -> bool {
-    match &envelope.request {
+fn admit(peer: &mut Peer, now: Duration, request: &Request) -> bool {
+    match request {
         Request::Status(_) => peer.quotas.status.try_acquire(now, 1),
         // Only status requests are allowed before the handshake.
         _ if peer.status.is_none() => false,
         Request::Headers(_) => peer.quotas.chain.try_acquire(now, REQUEST_COST),
-        Request::Blocks(hashes) => {
+        Request::Blocks { hashes, .. } => {
             let cost = blocks_request_cost(hashes.len(), peer.local);
             peer.quotas.chain.try_acquire(now, cost)
         }
         Request::BlockTransactions(_) => peer.quotas.block_transactions.try_acquire(now, 1),
-        Request::Mempool(_) => match envelope.extension {
-            Some(Extension::WantIds(_)) => peer.quotas.mempool_ids.try_acquire(now, 1),
-            _ => peer.quotas.mempool.try_acquire(now, 1),
-        },
+        Request::Mempool(MempoolRequest::Ids(..)) => peer.quotas.mempool_ids.try_acquire(now, 1),
+        Request::Mempool(_) => peer.quotas.mempool.try_acquire(now, 1),
         Request::Addresses(_) => peer.quotas.addresses.try_acquire(now, 1),
     }
 }
@@ -355,7 +346,6 @@ mod tests {
     use super::*;
     use crate::network::discovery::socket_address;
     use crate::network::peers::{Connection, PeerTable};
-    use crate::network::req_resp::Version;
     use crate::wire::Status;
     use crate::wire::limits::MAX_BLOCKS;
 
@@ -374,8 +364,10 @@ mod tests {
         };
         peers.connect(id, connection, false);
         let peer = peers.get_mut(&id).expect("the peer is connected");
-        let request = Request::Blocks(vec![BlockHash::default(); MAX_BLOCKS]);
-        let request = Envelope::new(request, Version::V1);
+        let request = Request::Blocks {
+            hashes: vec![BlockHash::default(); MAX_BLOCKS],
+            compact: false,
+        };
         assert!(
             !admit(peer, Duration::ZERO, &request),
             "no requests before the handshake"
@@ -387,6 +379,8 @@ mod tests {
             best_height: 0,
             total_work: Work::ZERO,
             agent: String::new(),
+            mempool_digest: None,
+            is_optional: false,
         });
         let admitted = (0..10_000).take_while(|_| admit(peer, Duration::ZERO, &request));
         assert_eq!(admitted.count(), 1_008, "64 MiB at 65 KiB each");

@@ -8,15 +8,13 @@ use libp2p::request_response::{InboundRequestId, ResponseChannel};
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, Txid};
 
 use super::budget::{BudgetAction, ResponseBudget, SizeRange, Ticket};
-use super::message::{Reply, Version};
+use super::message::Version;
 use crate::network::discovery::NetGroup;
 use crate::network::sync::PeerKey;
 use crate::wire::limits::{
     BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_MEMPOOL_IDS, MAX_MEMPOOL_PAGE_BYTES,
 };
-use crate::wire::{
-    BlockTransactionsRequest, HeadersRequest, MempoolCursor, MempoolFilter, Protocol,
-};
+use crate::wire::{BlockTransactionsRequest, HeadersRequest, MempoolRequest, Protocol, Response};
 
 /// Size of a serialized block header.
 pub(crate) const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
@@ -34,11 +32,7 @@ pub(crate) enum Query {
     CompactBlock(BlockHash),
     /// Transactions of a block that is not under reconstruction.
     BlockTransactions(BlockTransactionsRequest),
-    /// The mempool page that follows this cursor.
-    Mempool(Option<MempoolCursor>),
-    /// The IDs of such a page, among the transactions that pass the filter.
-    MempoolIds(Option<MempoolCursor>, MempoolFilter),
-    MempoolTransactions(Vec<Txid>),
+    Mempool(MempoolRequest),
 }
 
 impl Query {
@@ -47,9 +41,7 @@ impl Query {
             Self::Headers(_) => Protocol::Headers,
             Self::Blocks(..) | Self::CompactBlock(_) => Protocol::Blocks,
             Self::BlockTransactions(_) => Protocol::BlockTransactions,
-            Self::Mempool(_) | Self::MempoolIds(..) | Self::MempoolTransactions(_) => {
-                Protocol::Mempool
-            }
+            Self::Mempool(_) => Protocol::Mempool,
         }
     }
 
@@ -82,10 +74,10 @@ impl Query {
                 SizeRange::exact(bytes.unwrap_or(block))
             }
             Self::CompactBlock(_) => SizeRange::exact(block),
-            Self::MempoolIds(..) => SizeRange::exact(MAX_MEMPOOL_IDS * size_of::<Txid>()),
-            Self::Mempool(_) | Self::MempoolTransactions(_) => {
-                SizeRange::exact(MAX_MEMPOOL_PAGE_BYTES)
+            Self::Mempool(MempoolRequest::Ids(..)) => {
+                SizeRange::exact(MAX_MEMPOOL_IDS * size_of::<Txid>())
             }
+            Self::Mempool(_) => SizeRange::exact(MAX_MEMPOOL_PAGE_BYTES),
         }
     }
 }
@@ -102,7 +94,7 @@ fn transactions_size(block: &Block, request: &BlockTransactionsRequest) -> usize
 pub(crate) struct QueuedRequest {
     pub(crate) peer: PeerId,
     pub(crate) query: Query,
-    pub(crate) channel: ResponseChannel<Reply>,
+    pub(crate) channel: ResponseChannel<Response>,
 }
 
 /// A request for transactions of a block that we are still reconstructing. Compact blocks are
@@ -111,7 +103,7 @@ pub(crate) struct DeferredRequest {
     pub(crate) peer: PeerId,
     pub(crate) id: InboundRequestId,
     pub(crate) request: BlockTransactionsRequest,
-    pub(crate) channel: ResponseChannel<Reply>,
+    pub(crate) channel: ResponseChannel<Response>,
     /// When the request gets a rate-limited response.
     pub(crate) until: Duration,
 }

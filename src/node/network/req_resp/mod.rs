@@ -19,7 +19,7 @@ mod uploads;
 pub(super) use budget::{BudgetAction, Ticket};
 pub(super) use codec::Codec;
 pub(super) use inbound::{DeferredRequest, HEADER_BYTES, InboundRequests, Query, QueuedRequest};
-pub(super) use message::{Envelope, Received, Reply, Version};
+pub(super) use message::{Envelope, Received, Version};
 #[cfg(test)]
 pub(super) use meter::ReceivedBytes;
 pub(super) use meter::ResponseMeter;

@@ -45,13 +45,13 @@ use crate::network::relay::driver::{
 };
 use crate::network::relay::gossip::{Delivery, drain_deliveries};
 use crate::network::req_resp::driver::{RequestServer, check_limits, grants_compact_block};
-use crate::network::req_resp::{Envelope, Query, Received, Reply, Version, info};
+use crate::network::req_resp::{Envelope, Query, Received, Version, info};
 use crate::network::sync::driver::{self as sync, SyncDriver, startup};
 use crate::network::sync::{BlockValidationResult, RequestFailure, SyncEvent};
 use crate::network::task_result::TaskResult;
 use crate::network::timer::Timer;
 use crate::network::{AllowedPeer, NetworkError};
-use crate::wire::{Extension, Protocol, Request, Response};
+use crate::wire::{Protocol, Request, Response};
 
 /// Interval of peer maintenance: dials, polls and timeouts that are measured in seconds.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
@@ -62,7 +62,7 @@ const EVENTS_AT_ONCE: usize = 256;
 
 const NO_STATUS: &str = "the peer does not serve Quarry's status protocol";
 
-type RequestEvent = request_response::Event<Received, Reply>;
+type RequestEvent = request_response::Event<Received, Response>;
 
 /// The event loop and the drivers that it calls.
 struct Service {
@@ -380,7 +380,7 @@ impl Service {
                     response,
                 } => {
                     if let Some(purpose) = ctx.finish_request(protocol, version, request_id) {
-                        self.on_response(peer, purpose, response);
+                        self.on_response(peer, purpose, version, response);
                     }
                 }
             },
@@ -408,7 +408,7 @@ impl Service {
         id: PeerId,
         request_id: InboundRequestId,
         envelope: Envelope,
-        channel: ResponseChannel<Reply>,
+        channel: ResponseChannel<Response>,
     ) {
         let ctx = &mut self.ctx;
         let protocol = envelope.request.protocol();
@@ -417,90 +417,78 @@ impl Service {
         };
         peer.received += 1;
         peer.exchanges_addresses |= protocol == Protocol::Addresses;
-        if !check_limits(ctx, id, &envelope) {
+        if !check_limits(ctx, id, &envelope.request) {
             ctx.send_response(id, protocol, channel, Response::RateLimited);
             return;
         }
-        let query = match (envelope.request, envelope.extension) {
-            (Request::Status(status), extension) => {
-                let is_optional = matches!(
-                    extension,
-                    Some(Extension::Status {
-                        is_optional: true,
-                        ..
-                    })
-                );
-                if inbound_slots::rejects(ctx, id, &status, is_optional) {
-                    let response = Reply::Extended(Response::RateLimited, Extension::Full);
-                    return ctx.send_response(id, protocol, channel, response);
+        let query = match envelope.request {
+            Request::Status(status) => {
+                if inbound_slots::rejects(ctx, id, &status) {
+                    return ctx.send_response(id, protocol, channel, Response::Full);
                 }
-                let (ours, digest) = ctx.own_status(&id);
-                let (tip, response) = (ours.best_hash, Response::Status(ours));
-                ctx.send_response(id, protocol, channel, Reply::Extended(response, digest));
-                if let Some(extension) = &extension {
-                    self.mempool_sync.on_status(ctx, &id, extension);
-                }
+                let ours = ctx.own_status(&id);
+                let tip = ours.best_hash;
+                ctx.send_response(id, protocol, channel, Response::Status(ours));
+                self.mempool_sync.on_status(ctx, &id, &status);
                 status_exchange::on_request(ctx, &self.sync, &self.blocks, id, status, tip);
                 return;
             }
-            (Request::Addresses(max), _) => {
+            Request::Addresses(max) => {
                 let response = Response::Addresses(self.discovery.addresses_for(ctx, id, max));
                 ctx.send_response(id, protocol, channel, response);
                 return;
             }
-            (Request::Headers(request), _) => Query::Headers(request),
-            (Request::Blocks(hashes), Some(Extension::WantCompact))
-                if envelope.version == Version::V2 && grants_compact_block(ctx, &id) =>
-            {
-                Query::CompactBlock(hashes[0])
+            Request::Headers(request) => Query::Headers(request),
+            Request::Blocks { hashes, compact } => {
+                if compact && envelope.version == Version::V2 && grants_compact_block(ctx, &id) {
+                    Query::CompactBlock(hashes[0])
+                } else {
+                    Query::Blocks(hashes, envelope.version)
+                }
             }
-            (Request::Blocks(hashes), _) => Query::Blocks(hashes, envelope.version),
-            (Request::BlockTransactions(request), _) => Query::BlockTransactions(request),
-            (Request::Mempool(after), Some(Extension::WantIds(filter))) => {
-                Query::MempoolIds(after, filter)
-            }
-            (Request::Mempool(_), Some(Extension::WantTransactions(txids))) => {
-                Query::MempoolTransactions(txids)
-            }
-            (Request::Mempool(after), _) => Query::Mempool(after),
+            Request::BlockTransactions(request) => Query::BlockTransactions(request),
+            Request::Mempool(request) => Query::Mempool(request),
         };
         self.server
             .serve(ctx, &self.compact.machine, id, request_id, query, channel);
     }
 
-    fn on_response(&mut self, peer: PeerId, purpose: Outgoing, response: Reply) {
+    fn on_response(
+        &mut self,
+        peer: PeerId,
+        purpose: Outgoing,
+        version: Version,
+        response: Response,
+    ) {
         let ctx = &mut self.ctx;
         if let Some(peer) = ctx.peers.get_mut(&peer) {
             peer.received += 1;
         }
         match (purpose, response) {
-            (Outgoing::Status, Reply::Message(Response::Status(status))) => {
+            (Outgoing::Status, Response::Status(status)) => {
+                self.mempool_sync.on_status(ctx, &peer, &status);
                 status_exchange::on_response(ctx, &self.sync, &self.blocks, peer, status)
             }
-            (Outgoing::Status, Reply::Extended(Response::Status(status), extension)) => {
-                self.mempool_sync.on_status(ctx, &peer, &extension);
-                status_exchange::on_response(ctx, &self.sync, &self.blocks, peer, status)
-            }
-            (Outgoing::Status, Reply::Extended(_, Extension::Full)) => {
-                status_exchange::on_full(ctx, peer)
-            }
+            (Outgoing::Status, Response::Full) => status_exchange::on_full(ctx, peer),
             (Outgoing::Status, _) => status_exchange::on_failed(ctx, &peer),
-            (Outgoing::Sync(request), reply) => self.sync.on_response(ctx, peer, request, reply),
-            (
-                Outgoing::BlockTransactions(fill),
-                Reply::Message(Response::BlockTransactions(txs)),
-            ) => self.drive_compact(|machine, now| machine.on_response(now, fill, txs)),
+            (Outgoing::Sync(request), response) => {
+                self.sync.on_response(ctx, peer, request, version, response)
+            }
+            (Outgoing::BlockTransactions(fill), Response::BlockTransactions(txs)) => {
+                self.drive_compact(|machine, now| machine.on_response(now, fill, txs))
+            }
             // Rate-limited: the peer is still waiting for the transactions itself.
             (Outgoing::BlockTransactions(fill), _) => {
                 let may_wait = ctx.is_trusted(&peer) && !is_other_peer_ahead(ctx, &peer);
                 self.drive_compact(|machine, now| machine.on_not_ready(now, fill, may_wait))
             }
-            (Outgoing::Mempool | Outgoing::MempoolTransactions(_), reply) => {
-                self.mempool_sync.on_response(ctx, peer, purpose, reply)
+            (Outgoing::Mempool | Outgoing::MempoolTransactions(_), response) => {
+                self.mempool_sync.on_response(ctx, peer, purpose, response)
             }
-            (Outgoing::Addresses, Reply::Message(Response::Addresses(list))) => self
-                .discovery
-                .on_addresses(ctx, &mut self.dialing.dialer, peer, &list),
+            (Outgoing::Addresses, Response::Addresses(list)) => {
+                self.discovery
+                    .on_addresses(ctx, &mut self.dialing.dialer, peer, &list)
+            }
             (Outgoing::Addresses, _) => discovery::on_rate_limited(ctx, &peer),
         }
     }

@@ -100,9 +100,11 @@ async fn respond_with_higher_tips(address: String, spec: ChainSpec) {
                 best_height: height.into(),
                 total_work: Work::from_be_bytes([height; 32]),
                 agent: String::new(),
+                mempool_digest: None,
+                is_optional: false,
             });
             let responses = &mut swarm.behaviour_mut().status;
-            responses.send_response(channel, status.into()).unwrap();
+            responses.send_response(channel, status).unwrap();
             height += 1;
         }
     }

@@ -49,5 +49,7 @@ pub(crate) const MAX_MEMPOOL_IDS: usize = 5_120;
 pub(crate) const MAX_MEMPOOL_BUCKETS: usize = 8_192;
 /// Maximum size of a block transactions request in bytes.
 pub(super) const MAX_BLOCK_TRANSACTIONS_REQUEST: usize = 64 << 10;
+/// Maximum size of a blocks response in bytes, in either version.
+pub(super) const MAX_BLOCKS_RESPONSE: usize = 8 << 20;
 /// Length of a serialized block header in bytes.
 pub(super) const HEADER_BYTES: usize = 80;

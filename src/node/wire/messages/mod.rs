@@ -1,28 +1,21 @@
 //! The request-response protocols and their messages.
 
-use std::sync::Arc;
-
-use prost::{
-    Message,
-    encoding::{WireType, encode_key, encode_varint},
-};
-use quarry_core::primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, Transaction, Work};
+use prost::Message;
+use quarry_core::primitives::{BlockHash, BlockHeader, ChainId, Transaction, Work};
 
 use super::{
     addresses::{self, PeerAddress},
     block_transactions::{self, BlockTransactionsRequest},
     error::WireError,
-    fields::{array32, check_count, check_limit, consensus},
+    fields::{array32, check_count, check_limit, consensus, join, split},
+    hinted_blocks::{self, HintedBlocks},
     limits::{
-        HEADER_BYTES, MAX_AGENT, MAX_BLOCK_BYTES, MAX_BLOCK_TRANSACTIONS_REQUEST, MAX_BLOCKS,
+        HEADER_BYTES, MAX_AGENT, MAX_BLOCK_TRANSACTIONS_REQUEST, MAX_BLOCKS, MAX_BLOCKS_RESPONSE,
         MAX_HEADERS, MAX_LOCATOR,
     },
-    mempool::{self, MempoolCursor, MempoolPage},
+    mempool::{self, MempoolPage, MempoolRequest},
     proto,
 };
-
-/// Protobuf field number of `BlocksResponse.blocks`.
-pub(super) const BLOCKS_FIELD: u32 = 1;
 
 /// A request-response protocol, which determines the protocol name and message size limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -81,7 +74,7 @@ impl Protocol {
         match self {
             Self::Status => 1 << 10,
             Self::Headers => 2 << 20,
-            Self::Blocks => 8 << 20,
+            Self::Blocks => MAX_BLOCKS_RESPONSE,
             Self::BlockTransactions => (4 << 20) + (64 << 10),
             Self::Mempool => 1 << 20,
             Self::Addresses => 16 << 10,
@@ -104,6 +97,10 @@ pub struct Status {
     pub total_work: Work,
     /// The user agent. Characters other than printable ASCII are removed on receipt.
     pub agent: String,
+    /// The digest of the peer's mempool. A basic peer sends none.
+    pub mempool_digest: Option<u64>,
+    /// Whether the peer can do without the connection. It counts only beside a digest.
+    pub is_optional: bool,
 }
 
 /// A request for the headers after the newest locator entry that the server knows.
@@ -123,11 +120,16 @@ pub enum Request {
     /// Requests headers.
     Headers(HeadersRequest),
     /// Requests blocks by hash.
-    Blocks(Vec<BlockHash>),
+    Blocks {
+        /// At least one hash.
+        hashes: Vec<BlockHash>,
+        /// Whether a version 2 response may have the first block as a compact block.
+        compact: bool,
+    },
     /// Requests transactions of a block.
     BlockTransactions(BlockTransactionsRequest),
-    /// Requests the mempool page after a cursor, or the first page.
-    Mempool(Option<MempoolCursor>),
+    /// Requests a part of the mempool.
+    Mempool(MempoolRequest),
     /// Requests up to this many peer addresses.
     Addresses(u32),
 }
@@ -139,10 +141,13 @@ pub enum Response {
     Status(Status),
     /// Up to [`MAX_HEADERS`] headers.
     Headers(Vec<BlockHeader>),
-    /// Decoded blocks, as a requester receives them.
-    Blocks(Vec<Arc<Block>>),
-    /// Serialized blocks straight from the database, as a server sends them.
+    /// Serialized blocks, in version 1 of the protocol.
     RawBlocks(Vec<Vec<u8>>),
+    /// The same in version 2.
+    HintedBlocks(HintedBlocks),
+    /// A blocks response of either version, as the node receives it. It is not decoded yet, because
+    /// that would occupy the executor for too long.
+    EncodedBlocks(Vec<u8>),
     /// The requested transactions in order, or none if the peer lacks any of them.
     BlockTransactions(Vec<Transaction>),
     /// One page of the mempool.
@@ -151,6 +156,8 @@ pub enum Response {
     Addresses(Vec<PeerAddress>),
     /// The server declined the request for now. This is not misbehavior by either side.
     RateLimited,
+    /// In place of a status: the server has no slot for the requester.
+    Full,
 }
 
 impl Request {
@@ -159,7 +166,7 @@ impl Request {
         match self {
             Self::Status(_) => Protocol::Status,
             Self::Headers(_) => Protocol::Headers,
-            Self::Blocks(_) => Protocol::Blocks,
+            Self::Blocks { .. } => Protocol::Blocks,
             Self::BlockTransactions(_) => Protocol::BlockTransactions,
             Self::Mempool(_) => Protocol::Mempool,
             Self::Addresses(_) => Protocol::Addresses,
@@ -175,13 +182,13 @@ impl Request {
                 stop: hash_bytes(&request.stop),
             }
             .encode_to_vec(),
-            Self::Blocks(hashes) => proto::BlocksRequest {
+            Self::Blocks { hashes, compact } => proto::BlocksRequest {
                 hashes: hashes.iter().map(hash_bytes).collect(),
-                ..Default::default()
+                compact: *compact,
             }
             .encode_to_vec(),
             Self::BlockTransactions(request) => request.encode(),
-            Self::Mempool(after) => mempool::encode_request(after.as_ref()),
+            Self::Mempool(request) => request.encode(),
             Self::Addresses(most) => addresses::encode_request(*most),
         }
     }
@@ -212,12 +219,15 @@ impl Request {
                 if message.hashes.is_empty() {
                     return Err(WireError::Missing("hashes"));
                 }
-                Ok(Self::Blocks(hashes("hashes", &message.hashes)?))
+                Ok(Self::Blocks {
+                    hashes: hashes("hashes", &message.hashes)?,
+                    compact: message.compact,
+                })
             }
             Protocol::BlockTransactions => {
                 BlockTransactionsRequest::decode(bytes).map(Self::BlockTransactions)
             }
-            Protocol::Mempool => mempool::decode_request(bytes).map(Self::Mempool),
+            Protocol::Mempool => MempoolRequest::decode(bytes).map(Self::Mempool),
             Protocol::Addresses => addresses::decode_request(bytes).map(Self::Addresses),
         }
     }
@@ -240,13 +250,18 @@ impl Response {
                 }
                 .encode_to_vec()
             }
-            Self::Blocks(blocks) => {
-                encode_blocks(blocks.iter().map(|block| block.to_bytes()).collect())
+            Self::RawBlocks(_) | Self::HintedBlocks(_) | Self::EncodedBlocks(_) => {
+                self.clone().into_pieces(protocol).concat()
             }
-            Self::RawBlocks(blocks) => encode_blocks(blocks.clone()),
             Self::BlockTransactions(list) => block_transactions::encode_response(list),
             Self::Mempool(page) => mempool::encode_response(page),
             Self::Addresses(list) => addresses::encode_response(list),
+            Self::Full => proto::Status {
+                rate_limited: true,
+                full: true,
+                ..Default::default()
+            }
+            .encode_to_vec(),
             Self::RateLimited => match protocol {
                 Protocol::Status => proto::Status {
                     rate_limited: true,
@@ -287,21 +302,14 @@ impl Response {
     /// freed as it is sent.
     pub fn into_pieces(self, protocol: Protocol) -> Vec<Vec<u8>> {
         match self {
-            Self::RawBlocks(blocks) => {
-                let mut pieces = Vec::with_capacity(2 * blocks.len());
-                for block in blocks {
-                    let mut head: Vec<u8> = Vec::new();
-                    encode_key(BLOCKS_FIELD, WireType::LengthDelimited, &mut head);
-                    encode_varint(block.len() as u64, &mut head);
-                    pieces.extend([head, block]);
-                }
-                pieces
-            }
+            Self::RawBlocks(blocks) => hinted_blocks::encode_version_1(blocks),
+            Self::HintedBlocks(response) => response.into_pieces(),
+            Self::EncodedBlocks(bytes) => vec![bytes],
             other => vec![other.encode(protocol)],
         }
     }
 
-    /// Decodes a response of `protocol`.
+    /// Decodes a response in version 1 of `protocol`.
     ///
     /// # Errors
     /// Returns a [`WireError`] if the message violates the schema or a limit.
@@ -310,10 +318,11 @@ impl Response {
         match protocol {
             Protocol::Status => {
                 let message = proto::Status::decode(bytes)?;
-                if message.rate_limited {
-                    return Ok(Self::RateLimited);
+                match (message.rate_limited, message.full) {
+                    (true, true) => Ok(Self::Full),
+                    (true, false) => decode_digest(&message).map(|_| Self::RateLimited),
+                    (false, _) => decode_status(message).map(Self::Status),
                 }
-                decode_status(message).map(Self::Status)
             }
             Protocol::Headers => {
                 let message = proto::HeadersResponse::decode(bytes)?;
@@ -335,22 +344,10 @@ impl Response {
                     .collect::<Result<_, _>>()
                     .map(Self::Headers)
             }
-            Protocol::Blocks => {
-                check_count(bytes, 1, "blocks", MAX_BLOCKS)?;
-                let message = proto::BlocksResponse::decode(bytes)?;
-                if message.rate_limited {
-                    return Ok(Self::RateLimited);
-                }
-                message
-                    .blocks
-                    .iter()
-                    .map(|block| {
-                        check_limit("block", block.len(), MAX_BLOCK_BYTES)?;
-                        consensus("block", block).map(Arc::new)
-                    })
-                    .collect::<Result<_, _>>()
-                    .map(Self::Blocks)
-            }
+            Protocol::Blocks => Ok(match hinted_blocks::decode_version_1(bytes)? {
+                Some(blocks) => Self::RawBlocks(blocks),
+                None => Self::RateLimited,
+            }),
             Protocol::BlockTransactions => Ok(match block_transactions::decode_response(bytes)? {
                 Some(transactions) => Self::BlockTransactions(transactions),
                 None => Self::RateLimited,
@@ -367,14 +364,6 @@ impl Response {
     }
 }
 
-fn encode_blocks(blocks: Vec<Vec<u8>>) -> Vec<u8> {
-    proto::BlocksResponse {
-        blocks,
-        rate_limited: false,
-    }
-    .encode_to_vec()
-}
-
 fn encode_status(status: &Status) -> proto::Status {
     proto::Status {
         chain_id: status.chain_id.to_bytes().to_vec(),
@@ -383,12 +372,15 @@ fn encode_status(status: &Status) -> proto::Status {
         best_height: status.best_height,
         total_work: status.total_work.to_be_bytes().to_vec(),
         agent: clean_agent(&status.agent),
+        mempool_digest: join(status.mempool_digest.as_slice(), u64::to_be_bytes),
+        optional_connection: status.is_optional,
         ..Default::default()
     }
 }
 
 fn decode_status(message: proto::Status) -> Result<Status, WireError> {
     check_limit("agent", message.agent.len(), MAX_AGENT)?;
+    let mempool_digest = decode_digest(&message)?;
     Ok(Status {
         chain_id: ChainId::from_bytes(array32("chain_id", &message.chain_id)?),
         genesis: BlockHash::from_bytes(array32("genesis", &message.genesis)?),
@@ -396,7 +388,17 @@ fn decode_status(message: proto::Status) -> Result<Status, WireError> {
         best_height: message.best_height,
         total_work: Work::from_be_bytes(array32("total_work", &message.total_work)?),
         agent: clean_agent(&message.agent),
+        mempool_digest,
+        is_optional: message.optional_connection && mempool_digest.is_some(),
     })
+}
+
+fn decode_digest(message: &proto::Status) -> Result<Option<u64>, WireError> {
+    if message.rate_limited && message.full {
+        return Ok(None);
+    }
+    let digest = &message.mempool_digest;
+    Ok(split("mempool_digest", digest, 1, u64::from_be_bytes)?.pop())
 }
 
 /// Restricts a user agent to printable ASCII and truncates it, because it appears in logs and web

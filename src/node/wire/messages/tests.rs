@@ -23,6 +23,8 @@ fn status() -> Status {
         best_height: 77,
         total_work: Work::from_be_bytes([4; 32]),
         agent: "quarry/0.1.0".into(),
+        mempool_digest: Some(5),
+        is_optional: true,
     }
 }
 
@@ -34,7 +36,10 @@ fn requests_survive_a_round_trip() {
             locator: vec![BlockHash::from_bytes([5; 32]); MAX_LOCATOR],
             stop: BlockHash::from_bytes([6; 32]),
         }),
-        Request::Blocks(vec![BlockHash::from_bytes([8; 32]); MAX_BLOCKS]),
+        Request::Blocks {
+            hashes: vec![BlockHash::from_bytes([8; 32]); MAX_BLOCKS],
+            compact: true,
+        },
     ];
     for request in all {
         let bytes = request.encode();
@@ -75,20 +80,23 @@ fn rate_limited_round_trips_in_every_protocol() {
 }
 
 #[test]
-fn pieces_concatenate_to_the_encoding() {
-    let blocks = |sizes: &[usize]| {
-        let blocks = sizes.iter().map(|size| vec![7; *size]);
-        Response::RawBlocks(blocks.collect())
-    };
-    for (protocol, response) in [
-        (Protocol::Status, Response::Status(status())),
-        (Protocol::Headers, Response::Headers(vec![header(1)])),
-        (Protocol::Blocks, blocks(&[])),
-        (Protocol::Blocks, blocks(&[0, 1, 127, 128, 70_000])),
-        (Protocol::Blocks, Response::RateLimited),
-    ] {
-        let whole = response.encode(protocol);
-        assert_eq!(response.into_pieces(protocol).concat(), whole);
+fn pieces_of_blocks_concatenate_to_their_protobuf_encoding() {
+    for sizes in [&[][..], &[0, 1, 127, 128, 70_000]] {
+        let message = proto::BlocksResponse {
+            blocks: sizes.iter().map(|size| vec![7; *size]).collect(),
+            rate_limited: false,
+        };
+        let pieces = Response::RawBlocks(message.blocks.clone()).into_pieces(Protocol::Blocks);
+        assert_eq!(pieces.concat(), message.encode_to_vec());
+    }
+}
+
+#[test]
+fn digest_has_eight_bytes_or_none() {
+    for length in 0..100 {
+        let mut message = encode_status(&status());
+        message.mempool_digest = vec![0; length];
+        assert_eq!(decode_status(message).is_ok(), length == 0 || length == 8);
     }
 }
 

@@ -49,14 +49,14 @@ pub(crate) fn check_waiting(ctx: &mut Context, now: Duration) {
 
 /// Whether the response to a peer's `status` is that we are full.
 ///
-/// The last quarter of the slots is not for `is_optional` connections, or the peers of one hub would
+/// The last quarter of the slots is not for optional connections, or the peers of one hub would
 /// also fill the next. Such a peer leaves by itself. It may stay while it has another tip, because
 /// its connection may be the only one between two parts of the network.
-pub(crate) fn rejects(ctx: &mut Context, id: PeerId, status: &Status, is_optional: bool) -> bool {
+pub(crate) fn rejects(ctx: &mut Context, id: PeerId, status: &Status) -> bool {
     if ctx.peers.get(&id).is_some_and(|peer| peer.lacks_slot) {
-        return is_optional || !admit(ctx, id);
+        return status.is_optional || !admit(ctx, id);
     }
-    is_optional
+    status.is_optional
         && 4 * ctx.peers.used_inbound_slots() > 3 * ctx.config.inbound_slots
         && status.best_hash == ctx.chain.reader().tip().hash
 }

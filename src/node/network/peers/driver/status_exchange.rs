@@ -17,7 +17,6 @@ use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::context::{Context, Effect, Outgoing};
 use crate::network::peers::{Peer, StatusRequest};
 use crate::network::relay::driver::BlockRelay;
-use crate::network::req_resp::{Envelope, Version};
 use crate::network::sync::driver::SyncDriver;
 use crate::network::sync::driver::chain_up_to;
 use crate::network::sync::{PeerStatus, SyncEvent};
@@ -120,9 +119,8 @@ fn send_status(ctx: &mut Context, id: PeerId, is_poll: bool) {
         peer.next_poll = now + interval;
         peer.status_requests.try_acquire(now, 1);
     }
-    let (status, extension) = ctx.own_status(&id);
-    let envelope = Envelope::new(Request::Status(status), Version::V1).with(Some(extension));
-    ctx.send_envelope(id, envelope, Outgoing::Status);
+    let request = Request::Status(ctx.own_status(&id));
+    ctx.send_request(id, request, Outgoing::Status);
 }
 
 /// Handles a status that a peer has sent by itself, and that we have answered with the tip `answer`.

@@ -17,11 +17,10 @@ use crate::network::context::{Context, Outgoing};
 use crate::network::relay::gossip::QUEUE_TIME;
 use crate::network::relay::mempool_sync::MempoolSync;
 use crate::network::relay::rejected::Rejected;
-use crate::network::req_resp::{Envelope, Reply, Version};
 use crate::network::sync::PeerKey;
 use crate::network::task_result::{PageResult, TaskResult};
 use crate::wire::limits::MAX_MEMPOOL_BUCKETS;
-use crate::wire::{Extension, MempoolCursor, MempoolFilter, Request, Response};
+use crate::wire::{MempoolCursor, MempoolFilter, MempoolRequest, Request, Response, Status};
 
 /// Maximum new transactions per page that we gossip. After a partition, other nodes may lack them;
 /// but a freshly started node should not echo a whole mempool.
@@ -56,14 +55,11 @@ impl MempoolSyncDriver {
     }
 
     /// Compares the mempool digest in a peer's status with ours.
-    pub(crate) fn on_status(&mut self, ctx: &mut Context, id: &PeerId, extension: &Extension) {
+    pub(crate) fn on_status(&mut self, ctx: &mut Context, id: &PeerId, status: &Status) {
         let (now, ours) = (ctx.now(), ctx.mempool.digest());
-        if let (Some(peer), Extension::Status { mempool_digest, .. }) =
-            (ctx.peers.get_mut(id), extension)
-        {
+        if let Some((peer, digest)) = ctx.peers.get_mut(id).zip(status.mempool_digest) {
             peer.serves_extensions = true;
-            self.schedule
-                .on_digest(now, peer.key, *mempool_digest, ours);
+            self.schedule.on_digest(now, peer.key, digest, ours);
         }
     }
 
@@ -111,7 +107,8 @@ impl MempoolSyncDriver {
                     TaskResult::MempoolFilterBuilt(id, after, filter(mempool, min_age).await)
                 });
             } else {
-                ctx.send_request(id, Request::Mempool(after), Outgoing::Mempool);
+                let request = Request::Mempool(MempoolRequest::Page(after));
+                ctx.send_request(id, request, Outgoing::Mempool);
             }
         }
     }
@@ -122,17 +119,13 @@ impl MempoolSyncDriver {
         ctx: &mut Context,
         id: PeerId,
         purpose: Outgoing,
-        reply: Reply,
+        response: Response,
     ) {
-        let (mut page, ages) = match (purpose, reply) {
-            (
-                Outgoing::Mempool,
-                Reply::Extended(Response::Mempool(page), Extension::Ids(txids)),
-            ) => {
-                return self.request_transactions(ctx, id, txids, page.next);
+        let mut page = match (purpose, response) {
+            (_, Response::Mempool(page)) if page.txids.is_empty() => page,
+            (Outgoing::Mempool, Response::Mempool(page)) => {
+                return self.request_transactions(ctx, id, page.txids, page.next);
             }
-            (_, Reply::Extended(Response::Mempool(page), Extension::Ages(ages))) => (page, ages),
-            (_, Reply::Message(Response::Mempool(page))) => (page, Vec::new()),
             // Rate-limited: retry later.
             _ => {
                 self.on_failed(ctx, &id, false);
@@ -143,7 +136,7 @@ impl MempoolSyncDriver {
             page.next = next;
         }
         let (mempool, tip) = (ctx.mempool.clone(), ctx.chain.reader().tip().hash);
-        let call = tx_validation::validate_mempool_page(mempool, id, page, ages, tip);
+        let call = tx_validation::validate_mempool_page(mempool, id, page, tip);
         ctx.tasks.spawn(call);
     }
 
@@ -169,9 +162,8 @@ impl MempoolSyncDriver {
         if next.is_some() && !self.schedule.try_fetch_large(ctx.now(), peer.key) {
             return self.schedule.on_page(ctx.now(), peer.key, None);
         }
-        let envelope = Envelope::new(Request::Mempool(None), Version::V1);
-        let envelope = envelope.with(Some(Extension::WantTransactions(txids)));
-        ctx.send_envelope(id, envelope, Outgoing::MempoolTransactions(next));
+        let request = Request::Mempool(MempoolRequest::Transactions(txids));
+        ctx.send_request(id, request, Outgoing::MempoolTransactions(next));
     }
 
     /// Schedules a download of the mempool of a peer whose transactions we dropped or could not
@@ -236,8 +228,7 @@ pub(crate) fn request_ids(
     filter: Option<MempoolFilter>,
 ) {
     if let Some(filter) = filter.filter(|_| ctx.peers.contains(&id)) {
-        let envelope = Envelope::new(Request::Mempool(after), Version::V1);
-        let envelope = envelope.with(Some(Extension::WantIds(filter)));
-        ctx.send_envelope(id, envelope, Outgoing::Mempool);
+        let request = Request::Mempool(MempoolRequest::Ids(after, filter));
+        ctx.send_request(id, request, Outgoing::Mempool);
     }
 }

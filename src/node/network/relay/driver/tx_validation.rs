@@ -52,16 +52,20 @@ pub(crate) async fn validate_batch(
     }
 }
 
-/// Validates a page of a peer's mempool, whose transactions have these `ages`. As with gossip, a
+/// Validates a page of a peer's mempool. As with gossip, a
 /// transaction that is invalid in any chain state is penalized.
 pub(crate) async fn validate_mempool_page(
     mempool: MempoolHandle,
     source: PeerId,
     page: MempoolPage,
-    ages: Vec<u32>,
     tip: BlockHash,
 ) -> TaskResult {
-    let MempoolPage { transactions, next } = page;
+    let MempoolPage {
+        transactions,
+        next,
+        ages,
+        ..
+    } = page;
     let from = TxSource::Peer(source.to_string().into());
     let results = mempool.submit_aged(transactions.clone(), ages.clone(), from);
     let (mut new, mut failed) = (Vec::new(), Vec::new());

@@ -7,10 +7,10 @@ use quarry_core::util::log;
 use crate::chain::{ChainReader, HintSource, PreparedBlock};
 use crate::network::NetworkError;
 use crate::network::limits::TINY_BLOCK;
-use crate::network::req_resp::{Reply, Version};
+use crate::network::req_resp::Version;
 use crate::network::sync::{BlocksResponse, Download, RequestFailure};
 use crate::wire::limits::BLOCKS_SOFT_LIMIT;
-use crate::wire::{BlockGossip, Extension, HintedBlock, HintedBlocks, Response};
+use crate::wire::{BlockGossip, HintedBlock, HintedBlocks, Response};
 
 /// Shorter requests are for large blocks, of which an iterator would read too much ahead.
 const MIN_SCAN_BLOCKS: usize = if cfg!(test) { 2 } else { 16 };
@@ -22,7 +22,7 @@ pub(crate) fn build(
     hashes: &[BlockHash],
     version: Version,
     budget: usize,
-) -> Result<Reply, NetworkError> {
+) -> Result<Response, NetworkError> {
     let mut blocks = Vec::with_capacity(hashes.len());
     let mut bytes = 0;
     // A download requests consecutive blocks.
@@ -59,12 +59,10 @@ pub(crate) fn build(
         blocks.push(next);
     }
     Ok(match version {
-        Version::V1 => {
-            Response::RawBlocks(blocks.into_iter().map(|one| one.block).collect()).into()
-        }
-        Version::V2 => Reply::HintedBlocks(HintedBlocks {
+        Version::V1 => Response::RawBlocks(blocks.into_iter().map(|one| one.block).collect()),
+        Version::V2 => Response::HintedBlocks(HintedBlocks {
             blocks,
-            is_unmetered: false,
+            ..HintedBlocks::default()
         }),
     })
 }
@@ -74,14 +72,16 @@ pub(crate) fn build_compact(
     reader: &ChainReader,
     hash: BlockHash,
     budget: usize,
-) -> Result<Reply, NetworkError> {
+) -> Result<Response, NetworkError> {
     let stored = look_up(reader, &hash)?.filter(|stored| stored.block.len() > TINY_BLOCK);
     if let Some(block) = stored.and_then(|stored| Block::from_bytes(&stored.block).ok()) {
         let txids = block.transactions.iter().map(Transaction::txid);
         let message = BlockGossip::abbreviate(&block, txids, getrandom::u64().ok());
         if let BlockGossip::Compact(compact) = message {
-            let compact = Extension::Compact(Box::new(compact));
-            return Ok(Reply::Extended(Response::RawBlocks(Vec::new()), compact));
+            return Ok(Response::HintedBlocks(HintedBlocks {
+                compact: Some(Box::new(compact)),
+                ..HintedBlocks::default()
+            }));
         }
     }
     build(reader, &[hash], Version::V2, budget)
@@ -124,11 +124,6 @@ pub(crate) fn decode(
     };
     let response = response.map_err(malformed)?;
     let response = response.ok_or(RequestFailure::RateLimited)?;
-    let compact = if version == Version::V2 && response.blocks.is_empty() {
-        Extension::compact_block(&bytes).map_err(malformed)?
-    } else {
-        None
-    };
     drop(bytes);
     let hint_bytes: usize = response.blocks.iter().map(|one| one.hints.len()).sum();
     let mut blocks = Vec::with_capacity(response.blocks.len());
@@ -141,7 +136,7 @@ pub(crate) fn decode(
     log::debug!(blocks = blocks.len(), hint_bytes, "blocks received");
     Ok(BlocksResponse {
         blocks,
-        compact: compact.map(Box::new),
+        compact: response.compact,
         is_unmetered: response.is_unmetered,
     })
 }
@@ -174,7 +169,7 @@ mod tests {
         (chain, blocks.to_vec())
     }
 
-    fn serve(chain: &TestChain, blocks: &[Block], version: Version, budget: usize) -> Reply {
+    fn serve(chain: &TestChain, blocks: &[Block], version: Version, budget: usize) -> Response {
         let hashes: Vec<_> = blocks.iter().map(Block::hash).collect();
         build(chain.reader(), &hashes, version, budget).expect("the blocks are stored")
     }
@@ -188,9 +183,9 @@ mod tests {
         let blocks = chain.extend(5);
         let sizes: Vec<_> = blocks.iter().map(Encode::encoded_len).collect();
         let served = |budget| {
-            let reply = serve(&chain, &blocks, Version::V1, budget);
-            match &reply {
-                Reply::Message(Response::RawBlocks(list)) => (list.len(), response_bytes(&reply)),
+            let response = serve(&chain, &blocks, Version::V1, budget);
+            match &response {
+                Response::RawBlocks(list) => (list.len(), response_bytes(&response)),
                 other => panic!("unexpected {other:?}"),
             }
         };
@@ -210,10 +205,10 @@ mod tests {
         let first = blocks[0].encoded_len();
         let all = blocks.iter().map(Encode::encoded_len).sum::<usize>() + 64;
         let hint_lengths = |budget| {
-            let reply = serve(&chain, &blocks, Version::V2, budget);
-            assert!(response_bytes(&reply) <= budget);
-            let Reply::HintedBlocks(response) = reply else {
-                panic!("unexpected {reply:?}");
+            let response = serve(&chain, &blocks, Version::V2, budget);
+            assert!(response_bytes(&response) <= budget);
+            let Response::HintedBlocks(response) = response else {
+                panic!("unexpected {response:?}");
             };
             let lengths = response.blocks.iter().map(|one| one.hints.len());
             lengths.collect::<Vec<_>>()
@@ -235,7 +230,8 @@ mod tests {
         assert!(chain.reader().old_blocks_from(&blocks[0].hash()).count() >= 3);
         for order in [[0, 1, 2], [0, 3, 2], [2, 0, 0], [3, 1, 2]] {
             let wanted = order.map(|at| blocks[at].clone());
-            let Reply::HintedBlocks(sent) = serve(&chain, &wanted, Version::V2, usize::MAX) else {
+            let Response::HintedBlocks(sent) = serve(&chain, &wanted, Version::V2, usize::MAX)
+            else {
                 panic!("not a version 2 response");
             };
             let sent = sent.blocks.into_iter().map(|it| (it.block, it.hints.len()));
@@ -246,9 +242,7 @@ mod tests {
     #[test]
     fn version_1_response_has_only_the_blocks() {
         let (chain, blocks) = chain_with_payments();
-        let Reply::Message(Response::RawBlocks(sent)) =
-            serve(&chain, &blocks, Version::V1, usize::MAX)
-        else {
+        let Response::RawBlocks(sent) = serve(&chain, &blocks, Version::V1, usize::MAX) else {
             panic!("not a version 1 response");
         };
         let expected: Vec<_> = blocks.iter().map(Encode::to_bytes).collect();
@@ -263,7 +257,7 @@ mod tests {
                 block: spec.genesis_block().to_bytes(),
                 hints: vec![1; 33],
             }],
-            is_unmetered: false,
+            ..HintedBlocks::default()
         };
         let (bytes, source) = (response.into_pieces().concat(), HintSource::default());
         let received = decode(&spec, Version::V2, bytes, &source).unwrap();

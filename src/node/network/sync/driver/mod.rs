@@ -20,13 +20,13 @@ use crate::network::SyncProgress;
 use crate::network::behaviour::protocol_id;
 use crate::network::context::{Context, Effect, Outgoing};
 use crate::network::peers::Misbehavior;
-use crate::network::req_resp::{Envelope, Reply, Version};
+use crate::network::req_resp::{Envelope, Version};
 use crate::network::sync::{
     BlocksResponse, ChainSnapshot, PeerChains, PeerKey, Reconstructing, RequestFailure, RequestId,
     Sync, SyncAction, SyncEvent, SyncMisbehavior,
 };
 use crate::network::task_result::TaskResult;
-use crate::wire::{Extension, HeadersRequest, Protocol, Request, Response};
+use crate::wire::{HeadersRequest, Protocol, Request, Response};
 pub(crate) use chain_snapshot::{SnapshotSource, chain_up_to, exceeds_tip_work};
 use decoder::Decoder;
 use hint_sources::HintSources;
@@ -156,10 +156,11 @@ impl SyncDriver {
         ctx: &mut Context,
         peer: PeerId,
         request: RequestId,
-        reply: Reply,
+        version: Version,
+        response: Response,
     ) {
-        match reply {
-            Reply::EncodedBlocks(version, bytes) => {
+        match response {
+            Response::EncodedBlocks(bytes) => {
                 let spec = Arc::clone(ctx.chain.reader().spec());
                 let source = self.hint_sources.of(peer);
                 // The request stays in flight until the result arrives, which bounds these tasks.
@@ -171,16 +172,14 @@ impl SyncDriver {
                     TaskResult::BlocksDecoded(request, result)
                 });
             }
-            Reply::Message(Response::Headers(headers)) => {
+            Response::Headers(headers) => {
                 self.handle(ctx, SyncEvent::HeadersReceived { request, headers })
             }
-            Reply::Message(Response::RateLimited) => {
+            Response::RateLimited => {
                 self.on_request_failed(ctx, request, RequestFailure::RateLimited)
             }
             // Unreachable in practice: each codec decodes only its own protocol's responses.
-            Reply::Message(_) | Reply::Extended(..) | Reply::HintedBlocks(_) => {
-                self.on_request_failed(ctx, request, RequestFailure::Malformed)
-            }
+            _ => self.on_request_failed(ctx, request, RequestFailure::Malformed),
         }
     }
 
@@ -293,14 +292,13 @@ impl SyncDriver {
                 } => {
                     let version = self.blocks_version(ctx, peer);
                     // A compact response has one block, so each further one would cost a round trip.
-                    let is_compact = hashes.len() == 1
+                    let compact = hashes.len() == 1
                         && version == Version::V2
                         && serves_extensions(ctx, peer)
                         && is_near_tip(ctx, &hashes[0])
                         && self.try_compact(hashes[0], Some(request));
-                    let envelope = Envelope::new(Request::Blocks(hashes), version);
-                    let extension = is_compact.then_some(Extension::WantCompact);
-                    send_request(ctx, peer, request, envelope.with(extension));
+                    let message = Request::Blocks { hashes, compact };
+                    send_request(ctx, peer, request, Envelope::new(message, version));
                 }
                 SyncAction::ValidateHeaders {
                     peer,
