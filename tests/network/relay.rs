@@ -5,11 +5,8 @@ use std::time::Duration;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::BlockHash;
 use quarry_node::mempool::TxSource;
-use quarry_node::network::sync::SyncState;
-use quarry_node::network::{self, BanTarget, NetworkConfig, NetworkError};
-use tempfile::TempDir;
+use quarry_node::network::{self, BanTarget, NetworkError, SyncStage};
 use test_support::node::{Node, agree, all_hold, holds_within, pay, spec, spend, until};
-use tokio_util::sync::CancellationToken;
 
 /// Upper bound on gossip latency, even on a busy machine.
 const SOON: Duration = Duration::from_secs(10);
@@ -344,7 +341,8 @@ async fn withheld_bodies_do_not_stop_block_relay() {
     assert_eq!(a.chain.reader().best_header().height, 12);
     tokio::time::sleep(Duration::from_secs(1)).await;
     until("the node reports that it is synced", || {
-        a.network.status().borrow().sync == SyncState::Synced { height: 3 }
+        let sync = a.network.sync_progress(a.chain.reader());
+        (sync.state, sync.height, sync.target) == (SyncStage::Synced, 3, 3)
     })
     .await;
 
@@ -363,18 +361,7 @@ async fn withheld_bodies_do_not_stop_block_relay() {
 #[tokio::test(flavor = "multi_thread")]
 async fn port_in_use_has_its_own_error() {
     let a = Node::new(&[]).await;
-    let dir = TempDir::new().expect("a temporary directory can be created");
-    let listen = format!("127.0.0.1:{}", a.datadir.port);
-    let config = NetworkConfig {
-        mdns: false,
-        ..NetworkConfig::new(dir.path(), vec![listen.parse().expect("an address")])
-    };
-    let result = network::spawn(
-        config,
-        a.chain.clone(),
-        a.mempool.clone(),
-        CancellationToken::new(),
-    );
+    let result = network::check_free(a.socket(), false);
     assert!(matches!(result, Err(NetworkError::PortBusy { .. })));
     a.stop().await;
 }

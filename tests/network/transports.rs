@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use libp2p::identity::Keypair;
 use quarry_core::primitives::unix_now;
-use quarry_node::network::NetworkConfig;
+use quarry_node::network::Config;
 use quarry_node::wire::{Request, Response};
 use serde_json::json;
 use tempfile::TempDir;
@@ -13,7 +13,7 @@ use test_support::node::{DataDir, LIMIT, Node, agree, holds_within, spec, until}
 
 use crate::mock_peer::{MockPeer, honest};
 
-async fn with_quic(change: impl FnOnce(&mut NetworkConfig)) -> Node {
+async fn with_quic(change: impl FnOnce(&mut Config)) -> Node {
     Node::start_with(spec(), None, |config| {
         config.quic = true;
         change(config);

@@ -38,10 +38,7 @@ pub(super) fn why_not_ready(site: &Site, is_local: bool) -> Option<String> {
     if let Some(reason) = peer_problem(&diagnosis, site.config.expects_peers && status.peers == 0) {
         return Some(reason);
     }
-    // A user of the library gives the explorer only the status.
-    let Some(network) = &site.config.network else {
-        return status.sync.is_behind().then(|| "syncing".to_owned());
-    };
+    let network = site.config.network.as_ref()?;
     let progress = network.sync_progress(site.reader());
     progress.is_behind().then(|| progress.to_string())
 }

@@ -25,51 +25,52 @@ pub struct Installation {
 
 /// Settings of [`start`](super::start).
 #[derive(Debug, Clone)]
-pub(crate) struct Config {
+pub struct Config {
     /// TCP addresses to listen on. Port 0 picks a free port. mDNS finds no peers if the node
     /// listens only on 127.0.0.1.
-    pub(crate) listen: Vec<SocketAddr>,
+    pub listen: Vec<SocketAddr>,
     /// Also listen for QUIC on the same UDP ports, and prefer QUIC when dialing. Cannot be combined
     /// with a private network.
-    pub(crate) quic: bool,
+    pub quic: bool,
     /// Maximum inbound connections, apart from those of manual and allowed peers.
-    pub(crate) inbound_slots: usize,
+    pub inbound_slots: usize,
     /// Discover peers on the LAN with mDNS.
-    pub(crate) mdns: bool,
+    pub mdns: bool,
     /// Discover peers with Kademlia random walks. Useful from about 50 nodes.
-    pub(crate) kademlia: bool,
+    pub kademlia: bool,
     /// Our public addresses, advertised ahead of those that peers observe. Each is `host:port` or
     /// a multiaddr. A DNS name goes only into the invitation, because peers exchange only IPs.
-    pub(crate) external: Vec<String>,
+    pub external: Vec<String>,
     /// Make the router forward the listen port, with UPnP.
-    pub(crate) upnp: bool,
-    pub(crate) installation: Installation,
+    pub upnp: bool,
+    /// What the node's conditions need to know about its installation.
+    pub installation: Installation,
     /// Manual peers (`--peer`): always connected, and exempt from limits and bans. Each is
     /// `host:port`, `/ip4/…/tcp/…[/p2p/…]`, `/ip4/…/udp/…/quic-v1[/p2p/…]` or
     /// `/dns4/…/tcp/…[/p2p/…]`.
-    pub(crate) peers: Vec<String>,
+    pub peers: Vec<String>,
     /// Bootnodes (`--bootnode`), in the same formats as `peers`.
-    pub(crate) bootnodes: Vec<String>,
+    pub bootnodes: Vec<String>,
     /// Pre-shared key file of a private network. Only nodes with the same key can connect.
-    pub(crate) network_key_file: Option<PathBuf>,
+    pub network_key_file: Option<PathBuf>,
     /// File with the libp2p identity key. Created with mode 0600 if missing.
-    pub(crate) identity_file: PathBuf,
+    pub identity_file: PathBuf,
     /// File with known addresses and bans. Created if missing.
-    pub(crate) peers_file: PathBuf,
+    pub peers_file: PathBuf,
     /// Announce large blocks as compact blocks. If false, only the header is announced and peers
     /// download the block, which is useful for comparing the two methods.
-    pub(crate) compact_blocks: bool,
+    pub compact_blocks: bool,
     /// Request addresses from peers and dial them. Disable this to keep a fixed topology.
-    pub(crate) ask_addresses: bool,
+    pub ask_addresses: bool,
     /// Timeouts for detecting broken connections.
-    pub(crate) link_times: LinkTimes,
+    pub link_times: LinkTimes,
     /// Minimum chain work (`nMinimumChainWork`). Chains with less are neither stored nor relayed,
     /// which protects a node that has no chain yet.
-    pub(crate) minimum_work: Work,
+    pub minimum_work: Work,
     /// User agent sent to peers, such as `quarry/0.1.0`; at most 64 bytes.
-    pub(crate) agent: String,
+    pub agent: String,
     /// The allowed peers and link shapes, which are in effect before the first connection.
-    pub(crate) controls: Controls,
+    pub controls: Controls,
 }
 
 /// Timeouts for detecting connections that are open but broken. The defaults suit every network;
@@ -94,7 +95,7 @@ impl Default for LinkTimes {
 
 impl Config {
     /// Default settings with mDNS and no peers, listening on `listen` and storing files in `dir`.
-    pub(crate) fn new(dir: &Path, listen: Vec<SocketAddr>) -> Self {
+    pub fn new(dir: &Path, listen: Vec<SocketAddr>) -> Self {
         Self {
             listen,
             quic: false,

@@ -139,7 +139,7 @@ impl NetworkHandle {
     }
 
     /// Returns how far `chain`, which is that of this node, is behind the network.
-    pub(crate) fn sync_progress(&self, chain: &ChainReader) -> SyncProgress {
+    pub fn sync_progress(&self, chain: &ChainReader) -> SyncProgress {
         let peers = *self.peer_chains.borrow();
         SyncProgress::of(chain, peers, self.minimum_work)
     }
@@ -289,14 +289,12 @@ impl NetworkHandle {
     }
 
     /// Returns the invitation with which other nodes can join this one.
-    #[doc(hidden)]
     pub fn invitation(&self) -> Option<Invitation> {
         let external = self.status.borrow().external.clone();
         Invitation::to_this_node(self.chain_id, &external, &self.listen)
     }
 
     /// Waits until the node has an external address, for as long as UPnP may need to find one.
-    #[doc(hidden)]
     pub async fn wait_for_external_address(&self) {
         let mut status = self.status();
         let known = status.wait_for(|status| !status.external.is_empty());

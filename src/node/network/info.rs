@@ -6,7 +6,6 @@ use quarry_core::primitives::{BlockHash, Work};
 use serde::Serialize;
 
 use super::condition::Condition;
-use super::sync::SyncState;
 use super::transport::ByteCounts;
 
 /// A connected peer that has completed the status handshake.
@@ -84,8 +83,6 @@ pub struct NetworkStatus {
     pub peers: usize,
     /// How many of `peers` are inbound.
     pub inbound: usize,
-    /// Progress of chain sync.
-    pub sync: SyncState,
     /// Our listen multiaddrs, including our peer ID, as another node would dial them.
     pub listening: Vec<String>,
     /// Our external multiaddrs, including our peer ID: configured, or observed by peers in several

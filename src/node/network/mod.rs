@@ -21,8 +21,7 @@
 //! | `service` | the event loop, which calls the drivers, and its start |
 //!
 //! The files beside the directories are shared. Drivers get a `context`, and their tasks return a
-//! `task_result`. `limits` has the timeouts and quotas. The rest of the node has a `handle`, and
-//! `compat` has the adapters for library users.
+//! `task_result`. `limits` has the timeouts and quotas. The rest of the node has a `handle`.
 //!
 //! Internally, a point in time is the `Duration` since the task started. Times that are stored or
 //! sent to peers are Unix seconds.
@@ -30,7 +29,6 @@
 pub mod sync;
 
 mod behaviour;
-mod compat;
 mod condition;
 mod config;
 mod context;
@@ -54,11 +52,8 @@ mod timer;
 mod transport;
 mod wrapper;
 
-#[allow(deprecated)]
-pub use compat::*;
 pub use condition::Condition;
-pub(crate) use config::Config;
-pub use config::{Installation, LinkTimes};
+pub use config::{Config, Installation, LinkTimes};
 pub(crate) use controls::{AllowedPeer, ControlError, Controls, LinkRule, Shape};
 pub use discovery::Invitation;
 pub use discovery::driver::spec_fetch::{FetchError, fetch_spec, fetch_spec_on_lan};
@@ -71,6 +66,6 @@ pub use sync::progress::{SyncProgress, SyncStage};
 pub(crate) use discovery::driver::peers_file::may_have_had_peers;
 pub use discovery::driver::peers_file::{check_peers_file, has_had_peers};
 pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};
-pub(crate) use service::{canonical_peer_address, start};
-pub use service::{check_external_address, check_free, check_peer_address};
+pub(crate) use service::canonical_peer_address;
+pub use service::{check_external_address, check_free, check_peer_address, start};
 pub use transport::{ByteCounts, NetworkKeyError, check_network_key, create_network_key};

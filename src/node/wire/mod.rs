@@ -13,7 +13,6 @@ pub mod limits;
 
 mod addresses;
 mod block_transactions;
-mod compat;
 mod error;
 mod fields;
 mod gossip;
@@ -31,6 +30,3 @@ pub use gossip::{BlockGossip, CompactBlock, decode_transaction_batch, encode_tra
 pub use hinted_blocks::{HintedBlock, HintedBlocks};
 pub use mempool::{MempoolCursor, MempoolFilter, MempoolPage, MempoolRequest};
 pub use messages::{HeadersRequest, Protocol, Request, Response, Status};
-
-#[allow(deprecated)]
-pub use compat::*;

@@ -11,7 +11,7 @@ use quarry_core::primitives::{
 };
 use quarry_node::chain::{self, ChainHandle, ChainOptions, ChainWriter, system_clock};
 use quarry_node::mempool::{self, MempoolHandle, MempoolTask, Policy};
-use quarry_node::network::{self, NetworkConfig, NetworkError, NetworkHandle};
+use quarry_node::network::{self, Config, NetworkError, NetworkHandle};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -62,7 +62,7 @@ impl Node {
     pub async fn start_with(
         spec: ChainSpec,
         datadir: Option<DataDir>,
-        change: impl FnOnce(&mut NetworkConfig),
+        change: impl FnOnce(&mut Config),
     ) -> Self {
         let mut datadir = datadir.unwrap_or_else(|| DataDir {
             dir: TempDir::new().expect("a temporary directory can be created"),
@@ -79,15 +79,18 @@ impl Node {
                 .expect("the mempool starts");
         let listen = format!("127.0.0.1:{}", datadir.port);
         let listen = vec![listen.parse().expect("an address")];
-        let mut config = NetworkConfig::new(datadir.dir.path(), listen);
+        let mut config = Config::new(datadir.dir.path(), listen);
         config.mdns = false;
         // Disable address exchange, so that the test fully controls the topology.
         config.ask_addresses = false;
         change(&mut config);
+        for address in &config.listen {
+            network::check_free(*address, config.quic).expect("the port is free");
+        }
         let places = config.listen.len() * (1 + usize::from(config.quic));
         let cancel = CancellationToken::new();
         let (network, task) =
-            network::spawn(config, chain.clone(), mempool.clone(), cancel.clone())
+            network::start(config, chain.clone(), mempool.clone(), cancel.clone())
                 .expect("the network starts");
         until("the node listens", || {
             network.listen_addresses().len() == places

@@ -28,7 +28,6 @@ use crate::http::testing::{Response, allow_many_connections, exchange, get};
 use crate::mempool::TxSource;
 use crate::mempool::testing::Running;
 use crate::miner::{self, MinerHandle, MinerTask};
-use crate::network::sync::SyncState;
 use crate::network::{ByteCounts, NetworkMetrics, NetworkStatus};
 
 /// Timeout for events that must happen; generous enough that only a bug reaches it.
@@ -392,7 +391,6 @@ fn metrics_include_network_status() {
         active: true,
         peers: 11,
         inbound: 4,
-        sync: SyncState::Alone,
         listening: Vec::new(),
         external: Vec::new(),
         metrics: NetworkMetrics {

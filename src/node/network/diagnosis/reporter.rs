@@ -59,6 +59,8 @@ impl Reporter {
     pub(crate) fn publish(&self, ctx: &Context, discovery: &Discovery, sync: &SyncDriver) {
         let chains = sync.chains(ctx);
         let have_chains_changed = self.peer_chains.send_replace(chains) != chains;
+        // The miners wait for this status. `invalidateblock` can pause them without any other change.
+        let must_notify = have_chains_changed || sync.progress(ctx).pauses_mining();
         let (peers, inbound) = ctx.peers.counts();
         let local = *ctx.swarm.local_peer_id();
         let with_id = |address: &Multiaddr| match peer_id_of(address) {
@@ -71,7 +73,6 @@ impl Reporter {
             active: !ctx.swarm.behaviour().gate.is_closed(),
             peers,
             inbound,
-            sync: sync.machine.state(),
             listening,
             external,
             metrics: self.metrics(ctx, discovery),
@@ -79,7 +80,7 @@ impl Reporter {
         self.status.send_if_modified(|current| {
             // A change in the metrics alone does not wake subscribers.
             current.metrics = status.metrics.clone();
-            let changed = have_chains_changed || *current != status;
+            let changed = must_notify || *current != status;
             *current = status;
             changed
         });

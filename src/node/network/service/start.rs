@@ -27,8 +27,8 @@ use crate::network::discovery::{PeerStore, Route, is_dialable, quic_address, soc
 use crate::network::limits::COMMAND_BUFFER;
 use crate::network::peers::{Dialer, Source, load_or_create_identity};
 use crate::network::relay::gossip::Heartbeat;
+use crate::network::sync::PeerChains;
 use crate::network::sync::driver::{SnapshotSource, SyncDriver};
-use crate::network::sync::{PeerChains, SyncState};
 use crate::network::timer::Timer;
 use crate::network::transport::{Bandwidth, NetworkKey, Shaper, short_reason};
 use crate::network::{
@@ -41,7 +41,10 @@ use crate::network::{
 ///
 /// The task ends when `cancel` is cancelled. It fails if the chain stops or a background task
 /// panics; the caller should join it and stop the node on an error.
-pub(crate) fn start(
+///
+/// # Errors
+/// [`NetworkError`] if an address is invalid, or the identity or network key cannot be loaded.
+pub fn start(
     config: Config,
     chain: ChainHandle,
     mempool: MempoolHandle,
@@ -137,7 +140,6 @@ pub(crate) fn start(
         active: true,
         peers: 0,
         inbound: 0,
-        sync: SyncState::Alone,
         listening: Vec::new(),
         external: Vec::new(),
         metrics: NetworkMetrics::default(),

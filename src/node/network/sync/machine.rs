@@ -16,7 +16,7 @@ use super::shared::{Peer, Shared};
 use super::timeouts::Progress;
 use super::types::{
     BetterChain, CandidateTips, ChainSnapshot, PeerChains, PeerKey, PeerStatus, RequestFailure,
-    RequestId, SyncAction, SyncEvent, SyncMisbehavior, SyncState,
+    RequestId, SyncAction, SyncEvent, SyncMisbehavior,
 };
 use crate::chain::PreparedBlock;
 use crate::network::limits::STALL_TIMEOUT;
@@ -262,21 +262,14 @@ impl Sync {
         self.headers.best_claim(&self.shared, is_in_ibd, is_trusted)
     }
 
-    /// Returns the progress of sync.
-    pub fn state(&self) -> SyncState {
-        let (height, target) = (
-            self.shared.snapshot.tip_height,
-            self.shared.snapshot.goal_height,
-        );
-        match self.best_claim(|_| true) {
-            _ if self.shared.peers.is_empty() => SyncState::Alone,
-            Some(claim) => SyncState::Headers {
-                height: target,
-                target: claim.end.best_height,
-            },
-            None if self.is_downloading() => SyncState::Blocks { height, target },
-            None => SyncState::Synced { height },
-        }
+    /// Number of blocks between our tip and the best chain that is being downloaded or credibly
+    /// claimed.
+    #[cfg(test)]
+    pub(super) fn blocks_behind(&self) -> u32 {
+        let chains = self.peer_chains(|_| true);
+        let chains = chains.download.into_iter().chain(chains.claim);
+        let missing = chains.map(|it| it.end.best_height.saturating_sub(it.height));
+        missing.max().unwrap_or(0)
     }
 
     pub(crate) fn peer_chains(&self, is_trusted: impl Fn(PeerKey) -> bool) -> PeerChains {

@@ -13,19 +13,17 @@
 //! It has no I/O and no clock, so the same code runs in the simulation: the caller supplies a
 //! monotonic time, peers are [`PeerKey`]s, and the chain is visible only through [`ChainSnapshot`]s
 //! and validation results. In the node, that caller is the `driver`. `progress` tells the rest of
-//! the node whether it is behind. `compat` has the public [`Event`] and [`Action`] of
-//! [`Sync::handle`].
+//! the node whether it is behind.
 //!
 //! # Caller obligations
 //! - End every request action with exactly one response or failure event.
 //! - Follow every validation action with its result event.
 //! - Send a new [`ChainSnapshot`], with a higher stamp, whenever the chain or
 //!   [`Sync::candidate_tips`] changes.
-//! - Call `Sync::on_tick`, or [`Sync::tick`], a few times per second.
+//! - Call `Sync::on_tick` a few times per second.
 
 mod blocks;
 mod claim;
-mod compat;
 mod downlink;
 mod downloads;
 pub(super) mod driver;
@@ -42,18 +40,15 @@ mod unavailable_blocks;
 mod tests;
 
 pub(super) use claim::Obstacle;
-#[allow(deprecated)]
-pub use compat::*;
 pub(super) use downlink::Arrivals;
 pub(super) use downloads::Reconstructing;
 pub use machine::{Sizes, Sync};
 pub(super) use presync::{CheckedHeaders, check_work};
 pub use presync::{HeadersPresync, PresyncError};
-pub use quarry_core::consensus::min_relay_height;
 pub(super) use timeouts::Progress;
 pub use types::{
     BlockValidationResult, CandidateTips, ChainSnapshot, HeadersValidationResult, PeerKey,
-    PeerStatus, RequestFailure, RequestId, SyncMisbehavior, SyncState,
+    PeerStatus, RequestFailure, RequestId, SyncMisbehavior,
 };
 pub(super) use types::{
     BlocksResponse, Download, IBD_THRESHOLD, PeerChains, SyncAction, SyncEvent,

@@ -3,13 +3,14 @@
 use std::cmp::Reverse;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use quarry_core::consensus::min_relay_height;
 use quarry_core::primitives::{BlockHash, BlockHeader, Work};
 
 use crate::chain::{ChainReader, HeaderInfo};
 use crate::network::limits::MISSING_WINDOW;
 use crate::network::sync::{
     CandidateTips, ChainSnapshot, CheckedHeaders, HeadersPresync, PeerStatus, PresyncError,
-    check_work, min_relay_height,
+    check_work,
 };
 use crate::wire::limits::MAX_LOCATOR;
 

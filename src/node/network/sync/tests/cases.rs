@@ -1,15 +1,16 @@
 //! Sync scenarios with honest, slow and malicious peers.
 
-use quarry_core::consensus::HeaderChain;
-use quarry_core::primitives::{Block, BlockHash};
+use quarry_core::primitives::BlockHash;
 
-use super::headers::{NOW, branch, flat, work};
+use super::headers::{branch, flat, work};
 use super::sim::{Behaviour, World};
 use crate::network::sync::downloads::MAX_VALIDATING;
-use crate::network::sync::{
-    Action, BlocksResponse, Event, HeadersValidationResult, PeerKey, PeerStatus, SyncEvent,
-    SyncMisbehavior, SyncState, check_headers_work,
-};
+use crate::network::sync::{BlocksResponse, PeerKey, PeerStatus, SyncEvent, SyncMisbehavior};
+
+#[track_caller]
+fn assert_synced(sim: &mut World, height: u32) {
+    assert_eq!((sim.sync().is_syncing(), sim.tip().0), (false, height));
+}
 
 #[test]
 fn ibd_downloads_from_all_peers() {
@@ -20,10 +21,7 @@ fn ibd_downloads_from_all_peers() {
         .collect();
     sim.run(30_000);
     assert_eq!(sim.tip(), (5_000, chain[4_999].hash()));
-    assert!(matches!(
-        sim.sync().state(),
-        SyncState::Synced { height: 5_000 }
-    ));
+    assert_synced(&mut sim, 5_000);
     assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
     for key in keys {
         assert!(sim.requested[&key] > 1_000, "{:?}", sim.requested);
@@ -168,7 +166,7 @@ fn false_work_claim_is_detected() {
     sim.run(20_000);
     assert_eq!(sim.tip().0, 150);
     assert_eq!(sim.misbehaviors, [(liar, SyncMisbehavior::FalseClaim)]);
-    assert!(matches!(sim.sync().state(), SyncState::Synced { .. }));
+    assert!(!sim.sync().is_syncing());
 }
 
 /// H6: the headers in a response are not contiguous.
@@ -395,12 +393,11 @@ fn headers_with_withheld_blocks_do_not_count_as_ibd() {
     sim.own(&good[..10]);
     let bad = sim.connect(&withheld, Behaviour::Withholds);
     sim.run(1_000);
-    assert!(matches!(
-        sim.sync().state(),
-        SyncState::Blocks { target: 40, .. }
-    ));
+    let chains = sim.sync().peer_chains(|_| true);
+    assert_eq!(chains.download.map(|it| it.end.best_height), Some(40));
+    assert_eq!(chains.claim, None);
     sim.run(20_000);
-    assert_eq!(sim.sync().state(), SyncState::Synced { height: 10 });
+    assert_synced(&mut sim, 10);
     assert_eq!(sim.sync().blocks_behind(), 0);
     assert!(!sim.sync().is_downloading());
     sim.disconnect(bad);
@@ -415,7 +412,7 @@ fn headers_with_withheld_blocks_do_not_count_as_ibd() {
     sim.connect(&good, Behaviour::Honest);
     sim.run(25_000);
     assert_eq!(sim.tip(), (15, good[14].hash()));
-    assert_eq!(sim.sync().state(), SyncState::Synced { height: 15 });
+    assert_synced(&mut sim, 15);
 }
 
 /// An honest peer relays the header of a block that the miner withholds. The peer's own chain must
@@ -462,12 +459,10 @@ fn unproven_claim_expires() {
     let chain = branch(&[], 0, 10);
     sim.own(&chain);
     let key = sim.connect(&branch(&[], 7, 90), Behaviour::Silent);
-    assert!(matches!(
-        sim.sync().state(),
-        SyncState::Headers { target: 90, .. }
-    ));
+    let claim = sim.sync().peer_chains(|_| true).claim;
+    assert_eq!(claim.map(|it| it.end.best_height), Some(90));
     sim.run(3_000);
-    assert_eq!(sim.sync().state(), SyncState::Synced { height: 10 });
+    assert_synced(&mut sim, 10);
     assert_eq!(sim.sync().blocks_behind(), 0);
     // A new claim gets no grace period until the peer has proven something.
     let status = PeerStatus {
@@ -476,7 +471,7 @@ fn unproven_claim_expires() {
         work: work(1_000),
     };
     sim.event(SyncEvent::PeerStatus { peer: key, status });
-    assert_eq!(sim.sync().state(), SyncState::Synced { height: 10 });
+    assert_synced(&mut sim, 10);
 }
 
 /// A refuted claim is retried after a minute, because the peer may have the headers by then.
@@ -526,54 +521,4 @@ fn blocks_are_retried_after_many_peers_fail() {
     sim.peer(PeerKey(4)).behaviour = Behaviour::Honest;
     sim.run(20_000);
     assert_eq!(sim.tip().0, 3);
-}
-
-#[test]
-fn released_events_and_actions_download_a_block() {
-    let mut sim = World::scripted(flat());
-    let (peer, headers) = (PeerKey(1), branch(&[], 0, 1));
-    let (header, hash) = (headers[0], sim.block_store.insert(headers[0], 300));
-    let (host, store) = (&mut sim.hosts[0], &sim.block_store);
-    let status = store.status(&hash);
-    let mut actions = host.sync.handle(0, Event::PeerStatus { peer, status });
-    for now in 1..=4 {
-        let event = match actions.remove(0) {
-            Action::RequestHeaders { request, .. } => Event::HeadersAnswered {
-                request,
-                headers: headers.clone(),
-            },
-            Action::JudgeHeaders { headers, least, .. } => {
-                let start = HeaderChain::from_genesis(&store.spec);
-                let outcome = check_headers_work(&store.spec, [0; 32], least, start, headers, NOW);
-                assert_eq!(outcome.unwrap().store, [header]);
-                host.chain.accept_header(store, &hash, NOW).unwrap();
-                Event::HeadersJudged {
-                    peer,
-                    verdict: HeadersValidationResult::Accepted,
-                    weighing: None,
-                    has: Some(status),
-                    facts: host.snapshot(store, Some(hash)),
-                }
-            }
-            Action::RequestBlocks { request, .. } => {
-                let transactions = Vec::new();
-                let blocks = vec![
-                    Block {
-                        header,
-                        transactions,
-                    }
-                    .into(),
-                ];
-                Event::BlocksAnswered { request, blocks }
-            }
-            Action::JudgeBlocks { .. } => Event::BlocksJudged {
-                verdicts: vec![(hash, host.chain.accept_body(store, &hash, NOW))],
-                facts: host.snapshot(store, None),
-            },
-            other => panic!("{other:?}"),
-        };
-        actions = host.sync.handle(now, event);
-    }
-    assert!(host.sync.tick(60_000).is_empty());
-    assert_eq!(host.sync.state(), SyncState::Synced { height: 1 });
 }

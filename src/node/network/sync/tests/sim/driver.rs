@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quarry_core::consensus::min_relay_height;
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, Transaction, Work};
 
 use super::host::{Host, peer_id};
@@ -12,7 +13,7 @@ use crate::network::limits::MISSING_WINDOW;
 use crate::network::sync::{
     BlockValidationResult, BlocksResponse, CandidateTips, CheckedHeaders, HeadersPresync,
     HeadersValidationResult, PeerKey, PresyncError, RequestFailure, RequestId, SyncAction,
-    SyncEvent, SyncMisbehavior, check_work, min_relay_height,
+    SyncEvent, SyncMisbehavior, check_work,
 };
 use crate::network::testing::ms;
 use crate::network::{BanAction, Misbehavior};

@@ -498,7 +498,7 @@ impl World {
                 "host {} {:?}: height {height}, work {work:?}, {:?}, {:?}, bans {:?}",
                 host.number,
                 host.behaviour,
-                host.sync.state(),
+                host.sync.peer_chains(|_| true),
                 host.sync.sizes(),
                 host.banned,
             ));

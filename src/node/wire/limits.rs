@@ -1,11 +1,6 @@
 //! Size limits of P2P messages. Receivers enforce them, so they are part of the protocol: lowering
 //! one breaks compatibility with nodes that still send more.
 
-mod compat;
-
-#[allow(deprecated)]
-pub use compat::*;
-
 /// Maximum hashes in a block locator. The step size doubles, so 64 suffice for any height.
 pub const MAX_LOCATOR: usize = 64;
 /// Maximum headers per response (160 kB). A full response means that more may follow.
