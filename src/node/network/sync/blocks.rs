@@ -115,11 +115,9 @@ impl BlockSync {
         if !self.downloads.is_empty() {
             self.assign(shared);
         }
-        let (blocks, more) = self.downloads.take_ready();
+        let blocks = self.downloads.take_ready();
         if !blocks.is_empty() {
-            shared
-                .actions
-                .push(SyncAction::ValidateBlocks { blocks, more });
+            shared.actions.push(SyncAction::ValidateBlocks(blocks));
         }
         let awaited = self.downloads.awaited(&self.sources(shared));
         self.unavailable.update(shared.now, awaited);
@@ -325,10 +323,10 @@ impl BlockSync {
         let (now, key, mut blocks) = (shared.now, request.peer, response.blocks);
         let expected: HashSet<_> = request.hashes.iter().collect();
         let received = blocks.len();
-        blocks.retain(|block| expected.contains(&block.hash));
+        blocks.retain(|it| expected.contains(&it.block.hash()));
         let has_unsolicited = blocks.len() < received;
         let cost: usize = blocks.iter().map(|block| block.bytes).sum();
-        let sent: HashSet<_> = blocks.iter().map(|block| block.hash).collect();
+        let sent: HashSet<_> = blocks.iter().map(|it| it.block.hash()).collect();
         sent.iter().for_each(|hash| self.unavailable.forget(hash));
         self.downloads.arrived(key, blocks);
         // Responses keep the request's order and may be truncated by size, so only skipped blocks

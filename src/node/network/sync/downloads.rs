@@ -1,11 +1,10 @@
 //! The block download window: the state of each missing block and the peers tried for it.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
 use std::time::Duration;
 
 use itertools::Itertools;
-use quarry_core::primitives::{Block, BlockHash, CoinHasher};
+use quarry_core::primitives::{BlockHash, CoinHasher};
 
 use super::timeouts::retry_after;
 use super::types::{Download, PeerKey};
@@ -37,7 +36,10 @@ enum Stage {
     /// Requested from this peer, which has not stalled.
     Requested(PeerKey),
     /// Downloaded, and waiting to be submitted in order.
-    Ready { block: Arc<Block>, bytes: usize },
+    Ready {
+        block: Box<PreparedBlock>,
+        bytes: usize,
+    },
     /// Submitted to the chain.
     Validating { bytes: usize },
 }
@@ -54,8 +56,6 @@ struct Wanted {
     tried: Vec<PeerKey>,
     /// The peer that delivered the block.
     from: Option<PeerKey>,
-    /// The delivered block with its hashes and hints, until the caller takes it for the chain.
-    prepared: Option<Box<PreparedBlock>>,
     attempts: u32,
 }
 
@@ -241,13 +241,8 @@ impl Downloads {
             self.average = self.average.max(bytes / downloads.len());
         }
         let mut held = self.held_bytes();
-        for download in downloads {
-            let Download {
-                block,
-                hash,
-                bytes,
-                prepared,
-            } = download;
+        for Download { block, bytes } in downloads {
+            let hash = block.hash();
             self.average = (self.average * 15 + bytes) / 16;
             let is_next = self.heights.get(&hash).copied() == self.first_height();
             let fits = is_next || held + bytes <= WINDOW_BYTES;
@@ -255,17 +250,12 @@ impl Downloads {
                 && wanted.is_absent()
                 && fits
             {
+                let block = Box::new(block);
                 wanted.stage = Stage::Ready { block, bytes };
                 wanted.from = Some(peer);
-                wanted.prepared = prepared;
                 held += bytes;
             }
         }
-    }
-
-    /// Takes the prepared form of a downloaded block, if it has one.
-    pub(super) fn take_prepared(&mut self, hash: &BlockHash) -> Option<PreparedBlock> {
-        Some(*self.get_mut(hash)?.prepared.take()?)
     }
 
     /// Records a validation result; `retry_at` is `None` on success. Returns the peer that
@@ -406,31 +396,25 @@ impl Downloads {
         }
     }
 
-    /// Takes the next consecutive downloaded blocks, within the validation limits. Also returns
-    /// whether more blocks follow.
-    pub(super) fn take_ready(&mut self) -> (Vec<Arc<Block>>, bool) {
+    /// Takes the next consecutive downloaded blocks, within the validation limits.
+    pub(super) fn take_ready(&mut self) -> Vec<PreparedBlock> {
         let (mut validated, mut validated_bytes) = (0, 0);
         let mut blocks = Vec::new();
         for wanted in self.wanted.values_mut() {
-            match &wanted.stage {
-                Stage::Validating { bytes } => {
-                    validated += 1;
-                    validated_bytes += bytes;
-                }
-                Stage::Ready { block, bytes } => {
-                    let bytes = *bytes;
-                    if validated >= MAX_VALIDATING || validated_bytes >= MAX_VALIDATING_BYTES {
-                        return (blocks, true);
-                    }
-                    blocks.push(Arc::clone(block));
-                    wanted.stage = Stage::Validating { bytes };
-                    validated += 1;
-                    validated_bytes += bytes;
-                }
-                Stage::Open { .. } | Stage::Requested(_) => return (blocks, true),
+            let (Stage::Ready { bytes, .. } | Stage::Validating { bytes }) = wanted.stage else {
+                break;
+            };
+            if validated >= MAX_VALIDATING || validated_bytes >= MAX_VALIDATING_BYTES {
+                break;
             }
+            let before = std::mem::replace(&mut wanted.stage, Stage::Validating { bytes });
+            if let Stage::Ready { block, .. } = before {
+                blocks.push(*block);
+            }
+            validated += 1;
+            validated_bytes += bytes;
         }
-        (blocks, false)
+        blocks
     }
 }
 
@@ -445,7 +429,6 @@ impl Wanted {
             failed: Vec::new(),
             tried: Vec::new(),
             from: None,
-            prepared: None,
             attempts: 0,
         }
     }
@@ -468,9 +451,17 @@ impl Wanted {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use quarry_core::consensus::ChainSpec;
+    use quarry_core::primitives::{Block, Encode};
 
     use super::*;
+
+    fn download(block: &Block, bytes: usize) -> Download {
+        let block = PreparedBlock::received(Arc::new(block.clone()));
+        Download { block, bytes }
+    }
 
     /// P13: forged blocks far larger than the estimate must not exhaust memory while buffered.
     ///
@@ -480,23 +471,23 @@ mod tests {
         let mut downloads = Downloads::default();
         let mut block = ChainSpec::regtest().genesis_block();
         block.transactions[0].inputs[0].script_sig = vec![0; 5 << 20].into();
-        let blocks: Vec<Arc<Block>> = (0..10)
+        let blocks: Vec<Block> = (0..10)
             .map(|nonce| {
                 block.header.nonce = nonce;
-                Arc::new(block.clone())
+                block.clone()
             })
             .collect();
-        let missing: Vec<_> = (1..).zip(blocks.iter().map(|block| block.hash())).collect();
+        let missing: Vec<_> = (1..).zip(blocks.iter().map(Block::hash)).collect();
         downloads.set_missing(&missing);
         let peer = PeerKey(1);
         for block in blocks.iter().rev() {
             downloads.mark_requested(&block.hash(), peer);
-            downloads.arrived(peer, vec![Download::unprepared(Arc::clone(block))]);
+            downloads.arrived(peer, vec![download(block, block.encoded_len())]);
             downloads.end(&block.hash(), peer, false);
         }
         assert!(downloads.held_bytes() <= WINDOW_BYTES + (6 << 20));
         // The next block in order is always kept. Those that did not fit are requested again.
-        assert_eq!(downloads.take_ready().0.len(), 1);
+        assert_eq!(downloads.take_ready().len(), 1);
         assert_eq!(downloads.open_count(), 3);
     }
 
@@ -507,14 +498,13 @@ mod tests {
         for height in 1..=3 {
             block.header.nonce = height;
             missing.push((height, block.hash()));
-            let prepared = PreparedBlock::received(Arc::new(block.clone()));
-            response.push(Download::prepared(prepared, WINDOW_BYTES / 2));
+            response.push(download(&block, WINDOW_BYTES / 2));
         }
         let mut downloads = Downloads::default();
         downloads.set_missing(&missing);
         downloads.arrived(PeerKey(1), response);
         assert_eq!(downloads.held_bytes(), WINDOW_BYTES);
-        let is_kept = |(_, hash): &(u32, BlockHash)| downloads.take_prepared(hash).is_some();
+        let is_kept = |(_, hash): &(u32, BlockHash)| downloads.is_assigned(hash);
         let kept: Vec<_> = missing.iter().map(is_kept).collect();
         assert_eq!(kept, [true, true, false]);
     }
@@ -524,9 +514,9 @@ mod tests {
         let mut block = ChainSpec::regtest().genesis_block();
         let mut response = Vec::from_iter((1..=60).map(|nonce| {
             block.header.nonce = nonce;
-            Download::prepared(PreparedBlock::received(Arc::new(block.clone())), 1 << 20)
+            download(&block, 1 << 20)
         }));
-        let missing = Vec::from_iter((1..).zip(response.iter().map(|block| block.hash)));
+        let missing = Vec::from_iter((1..).zip(response.iter().map(|it| it.block.hash())));
         let mut downloads = Downloads {
             average: 1 << 20,
             ..Downloads::default()
@@ -536,12 +526,12 @@ mod tests {
         assert_eq!(requested(&downloads), 32);
         response.truncate(4);
         downloads.arrived(PeerKey(1), response);
-        assert_eq!(downloads.take_ready().0.len(), 3);
+        assert_eq!(downloads.take_ready().len(), 3);
         assert_eq!(requested(&downloads), 1);
         for (_, hash) in &missing[..3] {
             downloads.validated(hash, None);
         }
-        assert_eq!(downloads.take_ready().0.len(), 1);
+        assert_eq!(downloads.take_ready().len(), 1);
         assert_eq!(requested(&downloads), 3);
         downloads.validated(&missing[3].1, None);
         assert_eq!(requested(&downloads), 32);

@@ -1,10 +1,9 @@
 //! The sync state machine: dispatches events to header sync and block download.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use quarry_core::primitives::{Block, BlockHash};
+use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 
 use super::blocks::BlockSync;
@@ -18,7 +17,6 @@ use super::types::{
     BetterChain, CandidateTips, ChainSnapshot, PeerChains, PeerKey, PeerStatus, RequestFailure,
     RequestId, SyncAction, SyncEvent, SyncMisbehavior,
 };
-use crate::chain::PreparedBlock;
 use crate::network::limits::STALL_TIMEOUT;
 
 /// Sizes of the collections in a [`Sync`] that peers can cause to grow.
@@ -227,12 +225,6 @@ impl Sync {
         for peer in self.shared.peers.values_mut() {
             peer.claim.on_validity_changed(&is_invalid);
         }
-    }
-
-    /// Returns the prepared form of a block in the latest [`SyncAction::ValidateBlocks`].
-    pub(crate) fn take_prepared(&mut self, block: Arc<Block>) -> PreparedBlock {
-        let prepared = self.blocks.downloads.take_prepared(&block.hash());
-        prepared.unwrap_or_else(|| PreparedBlock::received(block))
     }
 
     /// Whether a block has arrived, or is requested from a peer that has not stalled.

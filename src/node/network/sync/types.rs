@@ -1,8 +1,6 @@
 //! The events, actions and data types of the sync state machine.
 
-use std::sync::Arc;
-
-use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode, Work};
+use quarry_core::primitives::{BlockHash, BlockHeader, Work};
 
 use super::presync::HeadersPresync;
 use crate::chain::PreparedBlock;
@@ -76,53 +74,19 @@ pub struct ChainSnapshot {
 /// A block that a peer has sent.
 #[derive(Debug)]
 pub(crate) struct Download {
-    pub(super) block: Arc<Block>,
-    pub(super) hash: BlockHash,
+    pub(super) block: PreparedBlock,
     /// Size of the block and its signature hints.
     pub(super) bytes: usize,
-    pub(super) prepared: Option<Box<PreparedBlock>>,
-}
-
-impl Download {
-    /// A block that is ready for the chain, and took `bytes` in its response.
-    pub(crate) fn prepared(prepared: PreparedBlock, bytes: usize) -> Self {
-        Self {
-            block: Arc::clone(prepared.block()),
-            hash: prepared.hash(),
-            bytes,
-            prepared: Some(Box::new(prepared)),
-        }
-    }
-
-    pub(super) fn unprepared(block: Arc<Block>) -> Self {
-        Self {
-            hash: block.hash(),
-            bytes: block.encoded_len(),
-            block,
-            prepared: None,
-        }
-    }
 }
 
 /// A decoded blocks response.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct BlocksResponse {
     pub(crate) blocks: Vec<Download>,
     /// A compact block in place of `blocks`. The driver takes it out.
     pub(crate) compact: Option<Box<CompactBlock>>,
     /// Whether the peer left this response's size out of its quota for us.
     pub(crate) is_unmetered: bool,
-}
-
-impl BlocksResponse {
-    /// A metered response whose blocks have not been prepared for the chain.
-    pub(super) fn unprepared(blocks: Vec<Arc<Block>>) -> Self {
-        Self {
-            blocks: blocks.into_iter().map(Download::unprepared).collect(),
-            compact: None,
-            is_unmetered: false,
-        }
-    }
 }
 
 /// An input to the sync state machine.
@@ -253,12 +217,7 @@ pub(crate) enum SyncAction {
         presync: Option<Box<HeadersPresync>>,
     },
     /// Submit blocks to the chain in order, after the blocks of all earlier actions.
-    ValidateBlocks {
-        /// The blocks, in chain order.
-        blocks: Vec<Arc<Block>>,
-        /// Whether more blocks will follow, so that the chain can batch its writes.
-        more: bool,
-    },
+    ValidateBlocks(Vec<PreparedBlock>),
     /// Penalize a peer.
     Misbehaved {
         peer: PeerKey,

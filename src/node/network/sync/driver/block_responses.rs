@@ -128,10 +128,10 @@ pub(crate) fn decode(
     let hint_bytes: usize = response.blocks.iter().map(|one| one.hints.len()).sum();
     let mut blocks = Vec::with_capacity(response.blocks.len());
     for one in response.blocks {
-        let size = one.size();
+        let bytes = one.size();
         let block = PreparedBlock::decode(spec, one.block).map_err(malformed)?;
         let block = block.with_hints(&one.hints, source);
-        blocks.push(Download::prepared(block, size));
+        blocks.push(Download { block, bytes });
     }
     log::debug!(blocks = blocks.len(), hint_bytes, "blocks received");
     Ok(BlocksResponse {

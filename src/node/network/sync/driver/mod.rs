@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use libp2p::{PeerId, identify};
-use quarry_core::primitives::{Block, BlockHash};
+use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 use tokio::sync::oneshot;
 
@@ -312,7 +312,7 @@ impl SyncDriver {
                     );
                     ctx.tasks.spawn(call);
                 }
-                SyncAction::ValidateBlocks { blocks, .. } => self.submit(ctx, blocks),
+                SyncAction::ValidateBlocks(blocks) => self.submit(ctx, blocks),
                 SyncAction::Misbehaved {
                     peer,
                     misbehavior: SyncMisbehavior::Silent,
@@ -366,13 +366,12 @@ impl SyncDriver {
     }
 
     /// Submits blocks to the chain in order, in as many validation tasks as they fill.
-    fn submit(&mut self, ctx: &mut Context, blocks: Vec<Arc<Block>>) {
+    fn submit(&mut self, ctx: &mut Context, blocks: Vec<PreparedBlock>) {
         let in_batches = self.progress(ctx).is_syncing();
         let mut task: Vec<PreparedBlock> = Vec::new();
         let mut bytes = 0;
         let count = blocks.len();
         for (number, block) in (1..).zip(blocks) {
-            let block = self.machine.take_prepared(block);
             bytes += block.raw_len();
             task.push(block);
             if number == count || task.len() >= TASK_BLOCKS || bytes >= TASK_BYTES {

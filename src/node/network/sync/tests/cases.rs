@@ -281,7 +281,7 @@ fn responses_to_unknown_requests_are_ignored() {
     });
     sim.event(SyncEvent::BlocksReceived {
         request,
-        response: BlocksResponse::unprepared(Vec::new()),
+        response: BlocksResponse::default(),
     });
     sim.run(5_000);
     assert_eq!(sim.tip().0, 20);

@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use quarry_core::consensus::min_relay_height;
-use quarry_core::primitives::{Block, BlockHash, BlockHeader, Transaction, Work};
+use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode, Transaction, Work};
 
 use super::host::{Host, peer_id};
 use super::links::Message;
 use super::plan::{Behaviour, SECOND};
 use super::world::{SimEvent, World};
+use crate::chain::PreparedBlock;
 use crate::network::limits::MISSING_WINDOW;
 use crate::network::sync::{
-    BlockValidationResult, BlocksResponse, CandidateTips, CheckedHeaders, HeadersPresync,
+    BlockValidationResult, BlocksResponse, CandidateTips, CheckedHeaders, Download, HeadersPresync,
     HeadersValidationResult, PeerKey, PresyncError, RequestFailure, RequestId, SyncAction,
     SyncEvent, SyncMisbehavior, check_work,
 };
@@ -33,7 +34,7 @@ pub enum Task {
         min_work: Work,
         presync: Option<Box<HeadersPresync>>,
     },
-    Blocks(Vec<Arc<Block>>),
+    Blocks(Vec<PreparedBlock>),
     /// A gossiped block that has been relayed and awaits validation.
     Gossip {
         peer: PeerKey,
@@ -128,9 +129,9 @@ impl World {
                 let details = (headers.len(), min_work.to_be_bytes(), presync.is_some());
                 self.record_value((3, host, peer, details));
             }
-            SyncAction::ValidateBlocks { blocks, more } => {
-                let headers: Vec<_> = blocks.iter().map(|it| it.header.prev_block).collect();
-                self.record_value((4, host, headers, more));
+            SyncAction::ValidateBlocks(blocks) => {
+                let hashes: Vec<_> = blocks.iter().map(PreparedBlock::hash).collect();
+                self.record_value((4, host, hashes));
             }
             SyncAction::Misbehaved { peer, misbehavior } => {
                 self.record_value((5, host, peer, *misbehavior as u8))
@@ -177,18 +178,18 @@ impl World {
                     presync,
                 },
             ),
-            SyncAction::ValidateBlocks { blocks, .. } => self.submit(host, blocks),
+            SyncAction::ValidateBlocks(blocks) => self.submit(host, blocks),
             SyncAction::Misbehaved { peer, misbehavior } => self.penalize(host, peer, misbehavior),
         }
     }
 
     /// Starts validating blocks, and checks the invariant that each follows its parent.
-    fn submit(&mut self, host: usize, blocks: Vec<Arc<Block>>) {
+    fn submit(&mut self, host: usize, blocks: Vec<PreparedBlock>) {
         let Host {
             chain, validating, ..
         } = &mut self.hosts[host];
         for block in &blocks {
-            let parent = &block.header.prev_block;
+            let parent = &block.block().header.prev_block;
             let follows = chain.has_body(parent) || validating.iter().rev().any(|it| it == parent);
             assert!(follows, "block submitted before its parent");
             validating.push(block.hash());
@@ -386,15 +387,15 @@ impl World {
         check_work(&self.block_store.spec, SALT, min_work, start, new, now)
     }
 
-    fn validate_blocks(&mut self, host: usize, blocks: &[Arc<Block>]) {
+    fn validate_blocks(&mut self, host: usize, blocks: &[PreparedBlock]) {
         let now = self.hosts[host].unix(self.now);
         self.hosts[host].validating.drain(..blocks.len());
         let mut results = Vec::new();
         let before = self.hosts[host].chain.tip();
         for block in blocks {
-            let hash = block.header.hash();
+            let hash = block.hash();
             let chain = &mut self.hosts[host].chain;
-            let result = match block.transactions.is_empty() {
+            let result = match block.block().transactions.is_empty() {
                 true => chain.accept_body(&self.block_store, &hash, now),
                 false => BlockValidationResult::Mutated,
             };
@@ -555,8 +556,14 @@ impl World {
                         Vec::new()
                     },
                 };
-                let blocks = hashes.iter().map(|hash| Arc::new(block(hash))).collect();
-                let response = BlocksResponse::unprepared(blocks);
+                let download = |block: Block| Download {
+                    bytes: block.encoded_len(),
+                    block: PreparedBlock::received(Arc::new(block)),
+                };
+                let response = BlocksResponse {
+                    blocks: hashes.iter().map(block).map(download).collect(),
+                    ..BlocksResponse::default()
+                };
                 self.sync_event(host, SyncEvent::BlocksReceived { request, response });
             }
         }
