@@ -11,9 +11,7 @@ use super::condition::Condition;
 use super::controls::{AllowedPeer, ControlError, Controls, LinkRule, check_length};
 use super::discovery::{Invitation, Route};
 use super::error::AddressError;
-use super::info::{
-    AddedPeer, BanInfo, Counters, Diagnosis, KnownPeer, NetworkStatus, PeerDetails, PeerInfo,
-};
+use super::info::{AddedPeer, BanInfo, Counters, Diagnosis, KnownPeer, NetworkStatus, PeerInfo};
 use super::limits::UPNP_TIMEOUT;
 use super::peers::BanTarget;
 use super::sync::PeerChains;
@@ -25,7 +23,7 @@ use crate::chain::ChainReader;
 #[derive(Debug)]
 pub(super) enum Command {
     /// List connected peers.
-    Peers(oneshot::Sender<Vec<PeerDetails>>),
+    Peers(oneshot::Sender<Vec<PeerInfo>>),
     /// Add a manual peer. Replies true if it was not one already.
     Add(Route, oneshot::Sender<bool>),
     /// Remove a manual peer and disconnect it. Replies true if it was found.
@@ -106,12 +104,6 @@ impl NetworkHandle {
 
     /// Returns the peers that have completed the status handshake, in no particular order.
     pub async fn peers(&self) -> Vec<PeerInfo> {
-        let peers = self.peer_details().await;
-        peers.into_iter().map(|peer| peer.info).collect()
-    }
-
-    /// Like [`Self::peers`], with more fields.
-    pub(crate) async fn peer_details(&self) -> Vec<PeerDetails> {
         self.ask(Command::Peers).await.unwrap_or_default()
     }
 

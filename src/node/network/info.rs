@@ -3,13 +3,12 @@
 use std::sync::atomic::AtomicU64;
 
 use quarry_core::primitives::{BlockHash, Work};
-use serde::Serialize;
 
 use super::condition::Condition;
 use super::transport::ByteCounts;
 
 /// A connected peer that has completed the status handshake.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone)]
 pub struct PeerInfo {
     /// Sequential peer number, not reused while the node runs.
     pub number: u64,
@@ -47,18 +46,12 @@ pub struct PeerInfo {
     pub messages_received: u64,
     /// Requests and responses sent. Outgoing gossip is not counted per peer.
     pub messages_sent: u64,
-}
-
-/// A connected peer, with the fields that only `getpeerinfo` reports.
-#[derive(Debug, Clone)]
-pub(crate) struct PeerDetails {
-    pub(crate) info: PeerInfo,
     /// The height that headers presync has reached, while it runs.
-    pub(crate) presync_height: Option<u32>,
+    pub presync_height: Option<u32>,
     /// Whether we request addresses from this peer, or it has requested ours.
-    pub(crate) exchanges_addresses: bool,
+    pub exchanges_addresses: bool,
     /// Addresses received from this peer.
-    pub(crate) addresses_received: u64,
+    pub addresses_received: u64,
 }
 
 /// The node's conditions, and the facts behind them on which its readiness depends.

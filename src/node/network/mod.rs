@@ -60,7 +60,7 @@ pub use discovery::driver::spec_fetch::{FetchError, fetch_spec, fetch_spec_on_la
 pub use error::{AddressError, NetworkError};
 pub use handle::NetworkHandle;
 pub use info::{AddedPeer, BanInfo, KnownPeer, NetworkMetrics, NetworkStatus, PeerInfo};
-pub(crate) use info::{Counters, Diagnosis, PeerDetails};
+pub(crate) use info::{Counters, Diagnosis};
 pub use sync::progress::{SyncProgress, SyncStage};
 
 pub(crate) use discovery::driver::peers_file::may_have_had_peers;

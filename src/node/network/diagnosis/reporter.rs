@@ -14,7 +14,7 @@ use crate::network::peers::driver::bans::BanManager;
 use crate::network::sync::PeerChains;
 use crate::network::sync::driver::SyncDriver;
 use crate::network::transport::Bandwidth;
-use crate::network::{NetworkMetrics, NetworkStatus, PeerDetails, PeerInfo, SyncProgress};
+use crate::network::{NetworkMetrics, NetworkStatus, PeerInfo, SyncProgress};
 
 /// Logs the progress of a sync, if one is running.
 pub(crate) fn log_sync(progress: SyncProgress) {
@@ -101,12 +101,12 @@ impl Reporter {
     }
 
     /// Describes each peer that has completed the handshake.
-    pub(crate) fn peer_details(
+    pub(crate) fn peers(
         &self,
         ctx: &Context,
         bans: &BanManager,
         sync: &SyncDriver,
-    ) -> Vec<PeerDetails> {
+    ) -> Vec<PeerInfo> {
         let now = ctx.now();
         let gossip = &ctx.swarm.behaviour().gossip;
         ctx.peers
@@ -116,7 +116,7 @@ impl Reporter {
             .filter_map(|(id, peer)| {
                 let best = peer.best()?;
                 let connection = peer.connections.first()?;
-                let info = PeerInfo {
+                Some(PeerInfo {
                     number: peer.key.0,
                     peer_id: id.to_string(),
                     address: connection.address.to_string(),
@@ -135,9 +135,6 @@ impl Reporter {
                     gossip_score: gossip.peer_score(id).unwrap_or_default(),
                     messages_received: peer.received,
                     messages_sent: peer.sent,
-                };
-                Some(PeerDetails {
-                    info,
                     presync_height: sync.machine.presync_height(peer.key),
                     exchanges_addresses: peer.exchanges_addresses,
                     addresses_received: peer.addresses_received,

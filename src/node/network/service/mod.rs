@@ -717,7 +717,7 @@ impl Service {
         let (store, dialer) = (&mut self.discovery.store, &mut self.dialing.dialer);
         match command {
             Command::Peers(reply) => {
-                let _ = reply.send(self.reporter.peer_details(ctx, &self.bans, &self.sync));
+                let _ = reply.send(self.reporter.peers(ctx, &self.bans, &self.sync));
             }
             Command::Add(route, reply) => {
                 let _ = reply.send(!dialer.has_manual(&route));

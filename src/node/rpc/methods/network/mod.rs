@@ -13,7 +13,7 @@ use quarry_core::primitives::Amount;
 use quarry_core::util::input::excerpt;
 use serde_json::{Value, json};
 
-use crate::network::{NetworkHandle, PeerDetails};
+use crate::network::{NetworkHandle, PeerInfo};
 use crate::rpc::RpcContext;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::results::{
@@ -277,10 +277,8 @@ fn getnodeaddresses(call: &Call<'_>) -> RpcResult {
 }
 
 fn getpeerinfo(call: &Call<'_>) -> RpcResult {
-    let mut peers = call.runtime.block_on(network(call)?.peer_details());
-    peers.sort_by(|PeerDetails { info: a, .. }, PeerDetails { info: b, .. }| {
-        (b.connected_seconds, &a.peer_id).cmp(&(a.connected_seconds, &b.peer_id))
-    });
+    let mut peers = call.runtime.block_on(network(call)?.peers());
+    peers.sort_by(|a, b| (b.connected_seconds, &a.peer_id).cmp(&(a.connected_seconds, &b.peer_id)));
     let now = (call.context.clock)();
     let entries = peers.into_iter().map(|peer| describe(peer, now));
     Ok(json!(Vec::from_iter(entries)))
@@ -305,8 +303,7 @@ fn getnettotals(call: &Call<'_>) -> RpcResult {
     }))
 }
 
-fn describe(details: PeerDetails, now: u64) -> PeerEntry {
-    let peer = details.info;
+fn describe(peer: PeerInfo, now: u64) -> PeerEntry {
     let seconds = |milliseconds| Duration::from_millis(milliseconds).as_secs_f64();
     PeerEntry {
         id: peer.number,
@@ -340,9 +337,9 @@ fn describe(details: PeerDetails, now: u64) -> PeerEntry {
         gossip_score: peer.gossip_score,
         messages_received: peer.messages_received,
         messages_sent: peer.messages_sent,
-        presynced_headers: Some(details.presync_height.map_or(-1, i64::from)),
-        addr_relay_enabled: Some(details.exchanges_addresses),
-        addr_processed: Some(details.addresses_received),
+        presynced_headers: Some(peer.presync_height.map_or(-1, i64::from)),
+        addr_relay_enabled: Some(peer.exchanges_addresses),
+        addr_processed: Some(peer.addresses_received),
         // Addresses arrive only in response to our requests, so none are rate-limited.
         addr_rate_limited: Some(0),
         pingtime: peer.latency_ms.map(seconds),
