@@ -79,13 +79,13 @@ fn responses_to_public_peers_are_metered() {
 async fn node_syncs_from_a_version_1_peer_and_computes_the_hints() {
     let (source, blocks) = node_with_payments().await;
     let node = Node::new(&[]).await;
-    let old = connect(&node, &source).await;
-    agree("the node has the old peer's chain", &[&node, &source]).await;
+    let basic = connect(&node, &source).await;
+    agree("the node has the basic peer's chain", &[&node, &source]).await;
     let peers = node.network.peers().await;
     assert!(peers.len() == 1 && peers[0].score < 1.0, "{peers:?}");
     let observer = connect(&source, &source).await;
     assert_eq!(
-        request(&old, &node, 2, &blocks).await,
+        request(&basic, &node, 2, &blocks).await,
         request(&observer, &source, 2, &blocks).await
     );
     node.stop().await;

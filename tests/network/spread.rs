@@ -199,7 +199,7 @@ async fn block_that_gossip_has_missed_is_requested_as_a_compact_block() {
     second.stop().await;
 }
 
-/// The first peer publishes a small block in full, as older releases do.
+/// The first peer publishes a small block in full, as a basic peer does.
 #[tokio::test(flavor = "multi_thread")]
 async fn hub_sends_every_grafted_peer_a_compact_block() {
     let hub = Node::new(&[]).await;

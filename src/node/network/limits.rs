@@ -22,8 +22,8 @@ pub(super) const MAX_OUTBOUND: u32 = 16;
 pub(super) const MAX_INBOUND: usize = 112;
 /// Peers without a slot that stay connected to learn that we are full. One more closes the oldest.
 pub(super) const MAX_REJECTED: usize = 8;
-/// Time for such a peer to request our status. An older node counts only our close as a rejection,
-/// so this is well below [`HANDSHAKE_TIMEOUT`].
+/// Time for such a peer to request our status. A peer that ignores `full` counts only our close as a
+/// rejection, so this is well below [`HANDSHAKE_TIMEOUT`].
 pub(super) const REJECTION_TIME: Duration = Duration::from_secs(2);
 /// Inbound connections allowed beyond the slots: those of rejected peers, and as many that are closing.
 pub(super) const INBOUND_OVERFLOW: usize = 2 * MAX_REJECTED;
@@ -196,7 +196,7 @@ pub(super) fn shared_gossip_state_quota() -> TokenBucket {
 /// Gossipsub queues a copy of 256 messages for each peer that does not read, which makes 128 MiB.
 pub(super) const MAX_BATCH_COPIES_BYTES: usize = 512 << 10;
 /// Up to this many untrusted peers, transactions of any size are relayed. The queues then take
-/// the memory that the free slots leave. A peer of release 0.6 gets a transaction only by gossip.
+/// the memory that the free slots leave. A basic peer gets a transaction only by gossip.
 pub(super) const MAX_PEERS_FOR_ANY_BATCH: usize = 24;
 
 /// Node-wide quota, in bytes, for storing gossiped blocks whose chain has no more work than our

@@ -32,7 +32,7 @@ struct Node {
     /// Its listen address.
     address: Multiaddr,
     spec: Option<ChainSpec>,
-    /// Whether it can send its chain spec, which older versions cannot.
+    /// Whether it can send its chain spec, which a peer need not.
     serves_info: bool,
     is_trusted: bool,
     /// Whether mDNS has listed it. If so, it has left once mDNS no longer does.

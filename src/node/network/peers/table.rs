@@ -103,10 +103,9 @@ pub(crate) struct Peer {
     pub(crate) listens: Option<Multiaddr>,
     /// Whether the peer supports our Kademlia protocol.
     pub(crate) kademlia: bool,
-    /// Whether the peer's identify message lists version 2 of the blocks protocol.
-    pub(crate) serves_hints: bool,
-    /// Whether the peer's status has a mempool digest, so that it serves the other extensions too.
-    pub(crate) serves_extensions: bool,
+    /// Whether the peer has sent no mempool digest. It then serves only whole mempool pages, and
+    /// version 1 of the blocks protocol.
+    pub(crate) is_basic: bool,
     /// Manual peers are exempt from connection limits and bans.
     pub(crate) manual: bool,
     pub(crate) is_bootnode: bool,
@@ -198,8 +197,7 @@ impl Peer {
             warned: false,
             listens: None,
             kademlia: false,
-            serves_hints: false,
-            serves_extensions: false,
+            is_basic: true,
             manual,
             is_bootnode: false,
             local: ip.is_some_and(is_local),

@@ -46,7 +46,7 @@ use crate::network::relay::driver::{
 use crate::network::relay::gossip::{Delivery, drain_deliveries};
 use crate::network::req_resp::driver::{RequestServer, check_limits, grants_compact_block};
 use crate::network::req_resp::{Envelope, Query, Received, Version, info};
-use crate::network::sync::driver::{self as sync, SyncDriver, startup};
+use crate::network::sync::driver::{SyncDriver, startup};
 use crate::network::sync::{BlockValidationResult, RequestFailure, SyncEvent};
 use crate::network::task_result::TaskResult;
 use crate::network::timer::Timer;
@@ -301,7 +301,6 @@ impl Service {
                 connection_id,
             }) => {
                 connections::on_identify(ctx, peer_id, connection_id, info.listen_addrs.clone());
-                sync::on_identify(ctx, &peer_id, &info);
                 let dialer = &mut self.dialing.dialer;
                 let ours = ctx.network.chain_id.short();
                 match status_exchange::network_of(&ours, &info) {

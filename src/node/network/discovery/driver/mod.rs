@@ -30,7 +30,7 @@ use crate::wire::limits::MAX_ADDRESSES;
 use crate::wire::{PeerAddress, Request};
 use peers_file::PeerStore;
 
-/// Pause after a rate-limited address request. Releases up to 0.3 serve one request in this time.
+/// Pause after a rate-limited address request. The peer's quota is unknown, so the pause is long.
 const RATE_LIMITED_PAUSE: Duration = Duration::from_secs(300);
 /// Maximum addresses of our own in a response.
 const MAX_OWN_ADDRESSES: usize = 4;

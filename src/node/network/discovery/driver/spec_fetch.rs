@@ -8,7 +8,7 @@ use futures::future::LocalBoxFuture;
 use futures::{Stream, StreamExt, stream};
 use libp2p::core::transport::timeout::TransportTimeout;
 use libp2p::identity::Keypair;
-use libp2p::request_response::{self, Message, OutboundFailure, ProtocolSupport};
+use libp2p::request_response::{Message, OutboundFailure, ProtocolSupport};
 use libp2p::swarm::{self, NetworkBehaviour, SwarmEvent, ToSwarm};
 use libp2p::{Multiaddr, PeerId, Swarm, Transport as _, mdns};
 use quarry_core::consensus::ChainSpec;
@@ -20,12 +20,11 @@ use crate::network::discovery::{
     MdnsIpv6, Route, is_from_lan, is_quic, socket_address, strip_peer_id,
 };
 use crate::network::limits::DIAL_TIMEOUT;
-use crate::network::req_resp::{Codec, info};
+use crate::network::req_resp::info;
 use crate::network::transport::{
     self, Bandwidth, NetworkKey, Shaper, is_handshake_cut, why_unreachable,
 };
-use crate::network::{Invitation, NetworkError, behaviour};
-use crate::wire::Protocol;
+use crate::network::{Invitation, NetworkError};
 
 /// Addresses of one DNS name that are tried, one after the other.
 const MAX_ADDRESSES: usize = 4;
@@ -45,7 +44,7 @@ pub enum FetchError {
     Setup(#[from] NetworkError),
     #[error("it cannot be reached ({0})")]
     Unreachable(String),
-    #[error("it does not send its chain spec, so it probably runs an older version of Quarry")]
+    #[error("it does not send its chain spec")]
     Unsupported,
     #[error("it has accepted the connection, but has not responded ({0})")]
     NoResponse(String),
@@ -55,13 +54,6 @@ pub enum FetchError {
         "it is on the network '{name}' with the chain ID {found}, but the invitation has another ID; copy the invitation again from `quarry status` on that node"
     )]
     WrongId { name: String, found: ChainId },
-}
-
-#[derive(NetworkBehaviour)]
-struct Client {
-    info: info::Behaviour,
-    /// Never responds. Without it, an older node would disconnect before it rejects `info`.
-    status: request_response::Behaviour<Codec>,
 }
 
 /// Returns a valid chain spec that has the invitation's chain ID.
@@ -90,7 +82,7 @@ async fn from_inviter(
     };
     let mut reasons = Vec::new();
     for address in addresses {
-        match request(&invitation.chain_id, address, network_key.as_ref()).await {
+        match request(address, network_key.as_ref()).await {
             Err(FetchError::Unreachable(reason)) => reasons.push(reason),
             Ok(spec) if spec.chain_id() != invitation.chain_id => {
                 return Err(FetchError::WrongId {
@@ -122,7 +114,7 @@ async fn from_lan(chain: &ChainId, network_key_file: Option<&Path>) -> Option<Ch
     )
     .take_until(sleep(LAN_TIME))
     .take(MAX_LAN_NODES)
-    .map(|address| request(chain, address, network_key.as_ref()))
+    .map(|address| request(address, network_key.as_ref()))
     .buffer_unordered(MAX_LAN_NODES)
     .filter_map(async |spec| spec.ok().filter(|spec| spec.chain_id() == *chain));
     std::pin::pin!(specs).next().await
@@ -146,7 +138,6 @@ fn announced(
 
 /// Connects with a temporary identity. The timeouts of the dial and the request end the loop.
 async fn request(
-    chain: &ChainId,
     address: Multiaddr,
     network_key: Option<&NetworkKey>,
 ) -> Result<ChainSpec, FetchError> {
@@ -160,10 +151,7 @@ async fn request(
     )?;
     let mut swarm = Swarm::new(
         TransportTimeout::new(transport, DIAL_TIMEOUT).boxed(),
-        Client {
-            info: info::behaviour(ProtocolSupport::Outbound),
-            status: behaviour::requests(chain, Protocol::Status),
-        },
+        info::behaviour(ProtocolSupport::Outbound),
         key.public().into(),
         swarm::Config::with_tokio_executor(),
     );
@@ -183,16 +171,13 @@ async fn request(
             }
             SwarmEvent::OutgoingConnectionError { error, .. } => return Err(unreachable(error)),
             SwarmEvent::ConnectionEstablished { peer_id, .. } => {
-                swarm.behaviour_mut().info.send_request(&peer_id, ());
+                swarm.behaviour_mut().send_request(&peer_id, ());
             }
-            SwarmEvent::Behaviour(ClientEvent::Info(info::Event::Message {
+            SwarmEvent::Behaviour(info::Event::Message {
                 message: Message::Response { response, .. },
                 ..
-            })) => return Ok(response.spec),
-            SwarmEvent::Behaviour(ClientEvent::Info(info::Event::OutboundFailure {
-                error,
-                ..
-            })) => {
+            }) => return Ok(response.spec),
+            SwarmEvent::Behaviour(info::Event::OutboundFailure { error, .. }) => {
                 return Err(match error {
                     OutboundFailure::UnsupportedProtocols => FetchError::Unsupported,
                     OutboundFailure::Io(error) if error.kind() == ErrorKind::InvalidData => {
@@ -213,21 +198,18 @@ mod tests {
     #[tokio::test]
     async fn node_without_the_info_protocol_is_recognised() {
         let (key, chain) = (Keypair::generate_ed25519(), ChainSpec::dev().chain_id());
-        let mut old = Swarm::new(
+        let mut peer = Swarm::new(
             transport::build(&key, None, false, Bandwidth::default(), Shaper::new(false)).unwrap(),
-            Client {
-                info: info::behaviour(ProtocolSupport::Outbound),
-                status: behaviour::requests(&chain, Protocol::Status),
-            },
+            info::behaviour(ProtocolSupport::Outbound),
             key.public().into(),
             swarm::Config::with_tokio_executor(),
         );
-        old.listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap())
+        peer.listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap())
             .unwrap();
-        let SwarmEvent::NewListenAddr { address, .. } = old.select_next_some().await else {
+        let SwarmEvent::NewListenAddr { address, .. } = peer.select_next_some().await else {
             panic!("the first event is the address");
         };
-        tokio::spawn(old.count());
+        tokio::spawn(peer.count());
         let result = fetch_spec(&Invitation::new(chain, &address).unwrap(), None).await;
         assert!(matches!(result, Err(FetchError::Unsupported)), "{result:?}");
     }

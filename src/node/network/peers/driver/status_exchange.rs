@@ -91,8 +91,8 @@ impl StatusExchange {
 pub(crate) fn on_tip_changed(ctx: &mut Context, sent_at: Duration) {
     let (soon, recipients) = (ctx.now() + OUTSIDE_MESH_DELAY, ctx.block_recipients());
     for (id, peer) in ctx.peers.iter_mut() {
-        // An early status makes a peer request the compact block, but an older peer the full one.
-        let is_urgent = peer.serves_extensions && !recipients.contains(id);
+        // An early status makes a peer request the compact block, but a basic peer the full one.
+        let is_urgent = !peer.is_basic && !recipients.contains(id);
         let due = if is_urgent {
             sent_at.min(soon)
         } else {
@@ -241,7 +241,7 @@ fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerI
         .status
         .as_ref()
         .is_none_or(|before| before.total_work < tip.chainwork);
-    let needs_rebroadcast = was_behind && status.best_hash == tip.hash && !peer.serves_extensions;
+    let needs_rebroadcast = was_behind && status.best_hash == tip.hash && peer.is_basic;
     peer.agent.clone_from(&status.agent);
     peer.next_poll = poll.map_or(peer.next_poll, |poll| now + poll);
     peer.status = Some(status);

@@ -1,7 +1,7 @@
 //! Drives mempool sync: requests pages of peers' mempools.
 //!
 //! A page takes two requests. The first carries the digests of our mempool, and returns the IDs in
-//! the buckets that differ. The second fetches the transactions that we lack. An older peer sends
+//! the buckets that differ. The second fetches the transactions that we lack. A basic peer sends
 //! the whole page instead.
 
 use std::time::Duration;
@@ -58,7 +58,7 @@ impl MempoolSyncDriver {
     pub(crate) fn on_status(&mut self, ctx: &mut Context, id: &PeerId, status: &Status) {
         let (now, ours) = (ctx.now(), ctx.mempool.digest());
         if let Some((peer, digest)) = ctx.peers.get_mut(id).zip(status.mempool_digest) {
-            peer.serves_extensions = true;
+            peer.is_basic = false;
             self.schedule.on_digest(now, peer.key, digest, ours);
         }
     }
@@ -92,7 +92,7 @@ impl MempoolSyncDriver {
             let Some(id) = ctx.peers.by_key(key) else {
                 continue;
             };
-            if let Some(peer) = ctx.peers.get(&id).filter(|peer| peer.serves_extensions) {
+            if let Some(peer) = ctx.peers.get(&id).filter(|peer| !peer.is_basic) {
                 // On a slow link, recent transactions may still be queued for us, but none that
                 // the peer had before it connected.
                 let awaits_gossip = self.schedule.is_repair(key) && relay.is_receiving(now);

@@ -194,8 +194,8 @@ impl TransactionRelay {
         if !self.take_rebroadcast_due(now) {
             return;
         }
-        let has_older_peer = ctx.peers.iter().any(|(_, peer)| !peer.serves_extensions);
-        if std::mem::take(&mut self.is_requested) || has_older_peer {
+        let has_basic_peer = ctx.peers.iter().any(|(_, peer)| peer.is_basic);
+        if std::mem::take(&mut self.is_requested) || has_basic_peer {
             let call = tx_validation::own_transactions(ctx.mempool.clone());
             ctx.tasks.spawn(call);
         } else {

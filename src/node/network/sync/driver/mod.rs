@@ -10,14 +10,13 @@ mod validation;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use libp2p::{PeerId, identify};
+use libp2p::PeerId;
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 use tokio::sync::oneshot;
 
 use crate::chain::PreparedBlock;
 use crate::network::SyncProgress;
-use crate::network::behaviour::protocol_id;
 use crate::network::context::{Context, Effect, Outgoing};
 use crate::network::peers::Misbehavior;
 use crate::network::req_resp::{Envelope, Version};
@@ -26,7 +25,7 @@ use crate::network::sync::{
     Sync, SyncAction, SyncEvent, SyncMisbehavior,
 };
 use crate::network::task_result::TaskResult;
-use crate::wire::{HeadersRequest, Protocol, Request, Response};
+use crate::wire::{HeadersRequest, Request, Response};
 pub(crate) use chain_snapshot::{SnapshotSource, chain_up_to, exceeds_tip_work};
 use decoder::Decoder;
 use hint_sources::HintSources;
@@ -294,7 +293,6 @@ impl SyncDriver {
                     // A compact response has one block, so each further one would cost a round trip.
                     let compact = hashes.len() == 1
                         && version == Version::V2
-                        && serves_extensions(ctx, peer)
                         && is_near_tip(ctx, &hashes[0])
                         && self.try_compact(hashes[0], Some(request));
                     let message = Request::Blocks { hashes, compact };
@@ -352,13 +350,9 @@ impl SyncDriver {
             && !attempts.any(|(tried, open)| tried == hash && open.is_some())
     }
 
-    /// The version in which to request blocks: with hints, unless the peer has none or wrong ones.
+    /// The version in which to request blocks: with hints, unless the peer is basic or sent wrong ones.
     fn blocks_version(&mut self, ctx: &Context, key: PeerKey) -> Version {
-        let serves_hints = |id: &PeerId| {
-            ctx.peers
-                .get(id)
-                .is_some_and(|peer| peer.serves_hints || peer.serves_extensions)
-        };
+        let serves_hints = |id: &PeerId| ctx.peers.get(id).is_some_and(|peer| !peer.is_basic);
         match ctx.peers.by_key(key).filter(serves_hints) {
             Some(id) if !self.hint_sources.of(id).has_failed() => Version::V2,
             _ => Version::V1,
@@ -385,20 +379,6 @@ impl SyncDriver {
             }
         }
     }
-}
-
-/// Records whether a peer serves signature hints. Until it has identified itself or sent a mempool
-/// digest, we request blocks in version 1.
-pub(crate) fn on_identify(ctx: &mut Context, id: &PeerId, info: &identify::Info) {
-    let hinted = protocol_id(&ctx.network.chain_id, Protocol::Blocks, Version::V2);
-    if let Some(peer) = ctx.peers.get_mut(id) {
-        peer.serves_hints = info.protocols.contains(&hinted);
-    }
-}
-
-fn serves_extensions(ctx: &Context, key: PeerKey) -> bool {
-    let peer = ctx.peers.by_key(key).and_then(|id| ctx.peers.get(&id));
-    peer.is_some_and(|peer| peer.serves_extensions)
 }
 
 /// Whether our mempool may have the transactions of a missing block. Those of a block that competes
