@@ -5,8 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quarry_core::util::log::Target;
-
 /// Each module and the modules of its own crate that it may import, lowest layer first.
 const LAYERS: &[(&str, &str)] = &[
     ("core/util", ""),
@@ -294,9 +292,9 @@ fn lab_reaches_nodes_through_their_servers_and_the_simulator_through_traits() {
     }
 }
 
-/// The default target of `tracing` has the crate's name, which no released log filter matches.
+/// The default target of `tracing` has the crate's name, which no documented log filter matches.
 #[test]
-fn lower_crates_log_only_with_a_released_target() {
+fn lower_crates_log_only_with_a_documented_target() {
     for path in sources(&root().join("src")) {
         let code = product_code(&path);
         let code = code.replace("log::", "log_").replace("!(target:", "");
@@ -393,31 +391,6 @@ fn network_directories_import_only_lower_ones() {
             );
         }
     }
-}
-
-/// Users' log filters name the modules of version 0.5.0.
-#[test]
-fn moved_network_modules_keep_their_log_targets() {
-    let mut targets = BTreeSet::new();
-    for path in sources(&root().join("src/node/network")) {
-        if names(&product_code(&path), "log") {
-            let module = format!("quarry_{}", module_of(&path).replace('/', "::"));
-            targets.insert(
-                Target::of(&module)
-                    .as_str()
-                    .replace("quarry::network::", ""),
-            );
-        }
-    }
-    let in_service = "allowed bans block_responses compact connections context decoder diagnosis dialing \
-        discovery gossip inbound_slots mempool_sync port_mapping reporter serving start \
-        status_exchange sync tx_validation validation";
-    let others = "service gossip::outbox discovery::duplicate_id discovery::mdns_ipv6 \
-        discovery::multicast discovery::peers_file sync::blocks sync::claim sync::headers \
-        sync::machine";
-    let released = in_service.split(' ').map(|it| format!("service::{it}"));
-    let released = released.chain(others.split(' ').map(String::from));
-    assert_eq!(targets, released.collect());
 }
 
 /// A scenario takes its time and its blocks from the back end, so that a simulator can play it.

@@ -291,7 +291,7 @@ fn returning_nodes_of_another_network_start_no_condition_again() {
     let others = [DataDir::new(), DataDir::new()];
     let nodes = others.each_ref().map(|it| it.up(&["--no-mine"]));
     let [first, second] = nodes.each_ref().map(address);
-    let log = "info,quarry::network::service::connections=debug";
+    let log = "info,quarry::network::peers::driver::connections=debug";
     let flags = format!("--peer 127.0.0.1:1 --peer {first} --peer {second} --log-level {log}");
     let node = Watched::start(regtest(1), &flags);
     node.shows("other_network", "'dev'");
@@ -424,6 +424,7 @@ fn log_has_rejected_miners_the_steps_of_sync_and_the_end_of_regtest_rewards() {
     for text in [
         "requesting headers",
         "requesting blocks",
+        "blocks received",
         "about rejected miners",
     ] {
         wait_until(text, || node.read("log").contains(text));

@@ -15,7 +15,7 @@ const PAYMENTS: usize = 3;
 const WARNING: &str = "wrong signature hints";
 
 fn node() -> Node {
-    let log = "info,quarry::network::service::block_responses=debug";
+    let log = "info,quarry::network::sync::driver::block_responses=debug";
     Node::on_loopback("regtest", &["--no-mine", "--log-level", log])
 }
 

@@ -1,38 +1,7 @@
 //! The macros of `tracing`, with targets that do not depend on the division into crates.
 //!
 //! A line from `quarry_node::network` has the target `quarry::network`, and a line from
-//! `quarry_sim::report` has `quarry::lab::report`. Users' log filters name those paths, so a module
-//! that has moved also keeps its target.
-
-const NETWORK: &str = "quarry_node::network::";
-/// Prefixes of paths below [`NETWORK`], and the released prefixes that their targets have instead.
-/// The first match applies.
-const MOVED: [(&str, &str); 17] = [
-    ("context", "service::context"),
-    ("diagnosis::", "service::"),
-    ("diagnosis", "service::diagnosis"),
-    ("discovery::driver::peers_file", "discovery::peers_file"),
-    ("discovery::driver::", "service::"),
-    ("discovery::driver", "service::discovery"),
-    ("peers::driver::", "service::"),
-    ("relay::driver::block_validation", "service::validation"),
-    ("relay::driver::blocks", "service::gossip"),
-    ("relay::driver::liveness", "service::gossip"),
-    ("relay::driver::transactions", "service::gossip"),
-    ("relay::driver::", "service::"),
-    ("relay::driver", "service::gossip"),
-    ("relay::", ""),
-    ("req_resp::driver", "service::serving"),
-    ("sync::driver::", "service::"),
-    ("sync::driver", "service::sync"),
-];
-
-const fn strip_prefix<'a>(text: &'a str, prefix: &str) -> Option<&'a str> {
-    match text.split_at_checked(prefix.len()) {
-        Some((head, rest)) if head.eq_ignore_ascii_case(prefix) => Some(rest),
-        _ => None,
-    }
-}
+//! `quarry_sim::report` has `quarry::lab::report`. Users' log filters name those paths.
 
 /// A module's log target, computed at compile time.
 pub struct Target {
@@ -41,17 +10,8 @@ pub struct Target {
 }
 
 impl Target {
-    /// Replaces the crate's name, and a path that has moved, in the result of `module_path!`.
+    /// Replaces the crate's name in the result of `module_path!`.
     pub const fn of(module: &str) -> Self {
-        let mut row = 0;
-        while row < MOVED.len()
-            && let Some(path) = strip_prefix(module, NETWORK)
-        {
-            if let Some(rest) = strip_prefix(path, MOVED[row].0) {
-                return Self::new("quarry::network::").join(MOVED[row].1).join(rest);
-            }
-            row += 1;
-        }
         let (prefix, krate) = match module.as_bytes().split_at("quarry_".len()).1 {
             [b'l', b'a', b'b', ..] => ("quarry::lab", "quarry_lab"),
             [b's', b'i', b'm', ..] => ("quarry::lab", "quarry_sim"),
@@ -86,7 +46,6 @@ impl Target {
 }
 
 /// Calls a macro of `tracing` with the current module's target.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! log_with {
     ($name:ident $($arguments:tt)+) => {{
@@ -135,10 +94,13 @@ mod tests {
     use super::Target;
 
     #[test]
-    fn each_crate_logs_under_its_released_path() {
+    fn target_replaces_the_name_of_the_crate() {
         for (module, target) in [
             ("quarry_core::os::threads", "quarry::os::threads"),
-            ("quarry_node::network", "quarry::network"),
+            (
+                "quarry_node::network::sync::driver",
+                "quarry::network::sync::driver",
+            ),
             ("quarry_sim::report", "quarry::lab::report"),
             ("quarry_lab", "quarry::lab"),
         ] {

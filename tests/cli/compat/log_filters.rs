@@ -1,4 +1,4 @@
-//! Log filters, the `logging` method and JSON logs name a module by its released path.
+//! Log filters, the `logging` method and JSON logs name a module as `quarry::` and its path.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ fn targets(filter: &str, work: impl FnOnce(&DataDir)) -> BTreeSet<String> {
 }
 
 #[test]
-fn filter_selects_a_module_by_its_released_path() {
+fn filter_selects_a_module_by_its_path() {
     let found = targets("off,quarry::node::signals=info", |_| {});
     assert_eq!(found, ["quarry::node::signals".to_owned()].into());
     let found = targets("quarry=info,quarry::node::signals=off", |_| {});

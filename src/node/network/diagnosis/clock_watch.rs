@@ -8,6 +8,7 @@
 use std::time::Instant;
 
 use quarry_core::primitives::unix_now;
+use quarry_core::util::log;
 
 /// Largest clock adjustment between two checks, in seconds, that is not reported.
 const TOLERANCE: u64 = 10;
@@ -26,7 +27,10 @@ impl ClockWatch {
 
     pub(super) fn check(&mut self) {
         if let Some(seconds) = self.jump(unix_now(), Instant::now()) {
-            tracing::warn!(target: "quarry::node::clock_watch", seconds, "the system clock jumped or the machine was suspended; block timestamps are validated against this clock");
+            log::warn!(
+                seconds,
+                "the system clock jumped or the machine was suspended; block timestamps are validated against this clock"
+            );
         }
     }
 
