@@ -1,8 +1,9 @@
 //! Remembers why the mempool has rejected downloaded transactions, so that mempool sync downloads
 //! them again only when the reason may have gone.
 
-use std::collections::{HashMap, VecDeque};
+use std::hash::RandomState;
 
+use hashlink::LinkedHashMap;
 use quarry_core::primitives::{BlockHash, Txid};
 
 use crate::mempool::RejectError;
@@ -34,8 +35,8 @@ enum Obstacle {
 
 #[derive(Debug, Default)]
 pub(crate) struct Rejected {
-    obstacles: HashMap<Txid, Obstacle>,
-    oldest_first: VecDeque<Txid>,
+    /// Oldest first. Peers choose the keys, and hashlink's default hasher is not made for that.
+    obstacles: LinkedHashMap<Txid, Obstacle, RandomState>,
 }
 
 impl Rejected {
@@ -60,13 +61,9 @@ impl Rejected {
             (_, Some(conflict)) => Obstacle::InMempool(conflict),
             (_, None) => Obstacle::Tip(tip),
         };
-        if self.obstacles.insert(rejection.txid, obstacle).is_none() {
-            self.oldest_first.push_back(rejection.txid);
-        }
-        if self.oldest_first.len() > MAX_REJECTED
-            && let Some(oldest) = self.oldest_first.pop_front()
-        {
-            self.obstacles.remove(&oldest);
+        self.obstacles.replace(rejection.txid, obstacle);
+        if self.obstacles.len() > MAX_REJECTED {
+            self.obstacles.pop_front();
         }
     }
 
@@ -182,6 +179,10 @@ mod tests {
         let mut rejected = Rejected::default();
         for number in 0..=MAX_REJECTED {
             reject(&mut rejected, number, RejectError::Full, None);
+            // A repeated rejection keeps its position.
+            if number == 1 {
+                reject(&mut rejected, 0, RejectError::Full, None);
+            }
         }
         assert_eq!(rejected.obstacles.len(), MAX_REJECTED);
         let is_known = |number| rejected.contains(&txid(number), TIP, |_| false);

@@ -1,8 +1,8 @@
 //! Blocks recently received or published by gossip.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
+use hashlink::LinkedHashSet;
 use quarry_core::primitives::BlockHash;
 
 use crate::network::limits::TINY_BLOCK;
@@ -19,7 +19,7 @@ const BYTE_TIME: Duration = Duration::from_micros(40);
 const MAX_SENDING_TIME: Duration = Duration::from_secs(3);
 
 /// The form of a block announcement. Each form is relayed once per block.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Form {
     /// The full block.
     Whole,
@@ -58,7 +58,7 @@ impl Form {
 /// A bounded FIFO cache of block announcements.
 #[derive(Debug, Default)]
 pub(crate) struct RecentBlocks {
-    announced: VecDeque<(BlockHash, Form)>,
+    announced: LinkedHashSet<(BlockHash, Form)>,
     sent_at: Duration,
     /// When the blocks that we have published in full would have left a slow link, one after another.
     backlog_ends: Duration,
@@ -67,14 +67,11 @@ pub(crate) struct RecentBlocks {
 impl RecentBlocks {
     /// Records an announcement. Returns true if this form of the block is new.
     pub(crate) fn note(&mut self, hash: BlockHash, form: Form) -> bool {
-        if self.announced.contains(&(hash, form)) {
-            return false;
-        }
-        if self.announced.len() >= MAX_RECENT {
+        let is_new = self.announced.replace((hash, form)).is_none();
+        if self.announced.len() > MAX_RECENT {
             self.announced.pop_front();
         }
-        self.announced.push_back((hash, form));
-        true
+        is_new
     }
 
     /// Records that we start to send an announcement of `bytes`.
@@ -107,7 +104,9 @@ impl RecentBlocks {
 
     /// Whether the block was announced in any form.
     pub(crate) fn contains(&self, hash: &BlockHash) -> bool {
-        self.announced.iter().any(|(known, _)| known == hash)
+        [Form::Whole, Form::Compact, Form::Header]
+            .into_iter()
+            .any(|form| self.announced.contains(&(*hash, form)))
     }
 }
 
