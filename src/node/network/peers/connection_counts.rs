@@ -2,6 +2,9 @@
 //!
 //! This replaces libp2p's `connection_limits`, which (as of 0.7.0) keeps an entry for every peer
 //! that ever connected, so that an attacker with many peer IDs could exhaust memory.
+//!
+//! The counting can return to that crate when it drops the empty sets of `established_per_peer` on
+//! `ConnectionClosed`.
 
 use std::collections::{HashMap, HashSet};
 

@@ -2,6 +2,9 @@
 //!
 //! On close, Yamux first flushes pending data and a GoAway frame. Without a timeout, a peer that
 //! stops reading would hold those buffers and its connection slot forever, even when banned.
+//!
+//! Remove this when `swarm::Config` has a timeout for closing. In libp2p-swarm 0.48.0, a connection's
+//! task (`Command::Close` in `connection/pool/task.rs`) awaits the muxer without one.
 
 use std::io;
 use std::pin::Pin;

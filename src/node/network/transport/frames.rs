@@ -1,4 +1,6 @@
 //! Finds the Yamux frame headers in the bytes of one direction of a connection.
+//!
+//! Only the workarounds in `unread` and `go_away` need this.
 
 /// Size of a frame header: version, type, flags (2), stream ID (4), length or error code (4).
 const HEADER_LEN: usize = 12;

@@ -2,6 +2,9 @@
 //!
 //! Yamux sends that frame on a protocol violation and then waits for the peer to disconnect, which
 //! a malicious peer never does.
+//!
+//! Remove this when yamux ends the connection after `Action::Terminate`. In yamux 0.14.1,
+//! `connection.rs` only queues the frame and reads on.
 
 use std::io;
 use std::pin::Pin;

@@ -1,4 +1,7 @@
 //! Lets the connection gate abort an inbound handshake, which libp2p's swarm cannot do.
+//!
+//! Remove this when `Swarm::close_connection` also closes a pending connection. In libp2p-swarm
+//! 0.48.0, it finds only established ones.
 
 use std::io;
 use std::pin::Pin;

@@ -1,4 +1,8 @@
 //! Yamux as a libp2p stream muxer, whose streams report what they read to [`Unread`].
+//!
+//! This replaces `libp2p::yamux`, whose streams cannot be observed. It can go when `unread` and
+//! `go_away` do, and `libp2p::yamux::Config` sets the receive window. In libp2p-yamux 0.48.0, its
+//! only setting is `set_max_num_streams`.
 
 use std::collections::VecDeque;
 use std::pin::Pin;

@@ -3,6 +3,9 @@
 //! Yamux reads whatever arrives, up to the window of each stream. Those windows start at 16 MiB in
 //! total, can grow to 1 GiB, and do not count the allocation of each frame. An honest peer sends
 //! only what a stream is about to read, so the pause is short. Ping closes other connections.
+//!
+//! Remove this when `yamux::Config::set_max_connection_receive_window` accepts a limit as low as
+//! ours. In yamux 0.14.1, it panics below 256 KiB for each allowed stream.
 
 use std::collections::HashMap;
 use std::io;

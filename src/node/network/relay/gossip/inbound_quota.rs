@@ -3,6 +3,10 @@
 //! Gossipsub remembers each message and each advertised ID before we can validate anything, and
 //! limits only some of that, for one peer at a time. Gossip beyond our quotas never reaches it.
 //! Statuses and mempool sync recover what an honest peer loses in this way.
+//!
+//! Remove this when `gossipsub::Config` bounds its caches by size. In libp2p-gossipsub 0.50.1,
+//! `duplicate_cache_time` and `history_length` bound them only by age, and
+//! `max_ihave_messages_heartbeat` applies to each peer.
 
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};

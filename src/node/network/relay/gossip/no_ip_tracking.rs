@@ -3,6 +3,9 @@
 //! With scoring enabled, gossipsub keeps about 400 bytes for every IP that ever connected
 //! (`PeerScore::peer_ips`, as of 0.50.1), so an attacker with an IPv6 /64 could exhaust memory. The
 //! IPs are used only for the colocation penalty (gossipsub's P6), which is disabled.
+//!
+//! Remove this when `PeerScore::remove_ip` and `remove_ips_for_peer` drop an IP whose set of peers is
+//! empty, or when an `ip_colocation_factor_weight` of 0 turns the tracking off.
 
 use std::ops::{Deref, DerefMut};
 use std::task::{Context, Poll};
