@@ -30,7 +30,10 @@ async fn connect(node: &Node, source: &Node) -> MockPeer {
 /// Requests `blocks` in a protocol version, and returns the undecoded response.
 async fn request(peer: &MockPeer, node: &Node, version: u32, blocks: &[Block]) -> Vec<u8> {
     let protocol = format!("/quarry/{}/blocks/{version}", node.spec.chain_id().short());
-    let request = Request::Blocks(blocks.iter().map(Block::hash).collect());
+    let request = Request::Blocks {
+        hashes: blocks.iter().map(Block::hash).collect(),
+        compact: false,
+    };
     let exchange = async {
         let mut stream = peer.stream().await.expect("the connection is open");
         negotiate(&mut stream, &protocol).await?;
@@ -76,13 +79,13 @@ fn responses_to_public_peers_are_metered() {
 async fn node_syncs_from_a_version_1_peer_and_computes_the_hints() {
     let (source, blocks) = node_with_payments().await;
     let node = Node::new(&[]).await;
-    let old = connect(&node, &source).await;
-    agree("the node has the old peer's chain", &[&node, &source]).await;
+    let basic = connect(&node, &source).await;
+    agree("the node has the basic peer's chain", &[&node, &source]).await;
     let peers = node.network.peers().await;
     assert!(peers.len() == 1 && peers[0].score < 1.0, "{peers:?}");
     let observer = connect(&source, &source).await;
     assert_eq!(
-        request(&old, &node, 2, &blocks).await,
+        request(&basic, &node, 2, &blocks).await,
         request(&observer, &source, 2, &blocks).await
     );
     node.stop().await;

@@ -11,9 +11,7 @@ use super::condition::Condition;
 use super::controls::{AllowedPeer, ControlError, Controls, LinkRule, check_length};
 use super::discovery::{Invitation, Route};
 use super::error::AddressError;
-use super::info::{
-    AddedPeer, BanInfo, Counters, Diagnosis, KnownPeer, NetworkStatus, PeerDetails, PeerInfo,
-};
+use super::info::{AddedPeer, BanInfo, Counters, Diagnosis, KnownPeer, NetworkStatus, PeerInfo};
 use super::limits::UPNP_TIMEOUT;
 use super::peers::BanTarget;
 use super::sync::PeerChains;
@@ -25,7 +23,7 @@ use crate::chain::ChainReader;
 #[derive(Debug)]
 pub(super) enum Command {
     /// List connected peers.
-    Peers(oneshot::Sender<Vec<PeerDetails>>),
+    Peers(oneshot::Sender<Vec<PeerInfo>>),
     /// Add a manual peer. Replies true if it was not one already.
     Add(Route, oneshot::Sender<bool>),
     /// Remove a manual peer and disconnect it. Replies true if it was found.
@@ -125,12 +123,6 @@ impl NetworkHandle {
 
     /// Returns the peers that have completed the status handshake, in no particular order.
     pub async fn peers(&self) -> Vec<PeerInfo> {
-        let peers = self.peer_details().await;
-        peers.into_iter().map(|peer| peer.info).collect()
-    }
-
-    /// Like [`Self::peers`], with more fields.
-    pub(crate) async fn peer_details(&self) -> Vec<PeerDetails> {
         self.ask(Command::Peers).await.unwrap_or_default()
     }
 
@@ -158,7 +150,7 @@ impl NetworkHandle {
     }
 
     /// Returns how far `chain`, which is that of this node, is behind the network.
-    pub(crate) fn sync_progress(&self, chain: &ChainReader) -> SyncProgress {
+    pub fn sync_progress(&self, chain: &ChainReader) -> SyncProgress {
         let peers = *self.peer_chains.borrow();
         SyncProgress::of(chain, peers, self.minimum_work)
     }
@@ -308,14 +300,12 @@ impl NetworkHandle {
     }
 
     /// Returns the invitation with which other nodes can join this one.
-    #[doc(hidden)]
     pub fn invitation(&self) -> Option<Invitation> {
         let external = self.status.borrow().external.clone();
         Invitation::to_this_node(self.chain_id, &external, &self.listen)
     }
 
     /// Waits until the node has an external address, for as long as UPnP may need to find one.
-    #[doc(hidden)]
     pub async fn wait_for_external_address(&self) {
         let mut status = self.status();
         let known = status.wait_for(|status| !status.external.is_empty());

@@ -14,7 +14,7 @@ use crate::network::peers::driver::bans::BanManager;
 use crate::network::sync::PeerChains;
 use crate::network::sync::driver::SyncDriver;
 use crate::network::transport::Bandwidth;
-use crate::network::{NetworkMetrics, NetworkStatus, PeerDetails, PeerInfo, SyncProgress};
+use crate::network::{NetworkMetrics, NetworkStatus, PeerInfo, SyncProgress};
 
 /// Logs the progress of a sync, if one is running.
 pub(crate) fn log_sync(progress: SyncProgress) {
@@ -59,6 +59,8 @@ impl Reporter {
     pub(crate) fn publish(&self, ctx: &Context, discovery: &Discovery, sync: &SyncDriver) {
         let chains = sync.chains(ctx);
         let have_chains_changed = self.peer_chains.send_replace(chains) != chains;
+        // The miners wait for this status. `invalidateblock` can pause them without any other change.
+        let must_notify = have_chains_changed || sync.progress(ctx).pauses_mining();
         let (peers, inbound) = ctx.peers.counts();
         let local = *ctx.swarm.local_peer_id();
         let with_id = |address: &Multiaddr| match peer_id_of(address) {
@@ -71,7 +73,6 @@ impl Reporter {
             active: !ctx.swarm.behaviour().gate.is_closed(),
             peers,
             inbound,
-            sync: sync.machine.state(),
             listening,
             external,
             metrics: self.metrics(ctx, discovery),
@@ -79,7 +80,7 @@ impl Reporter {
         self.status.send_if_modified(|current| {
             // A change in the metrics alone does not wake subscribers.
             current.metrics = status.metrics.clone();
-            let changed = have_chains_changed || *current != status;
+            let changed = must_notify || *current != status;
             *current = status;
             changed
         });
@@ -100,12 +101,12 @@ impl Reporter {
     }
 
     /// Describes each peer that has completed the handshake.
-    pub(crate) fn peer_details(
+    pub(crate) fn peers(
         &self,
         ctx: &Context,
         bans: &BanManager,
         sync: &SyncDriver,
-    ) -> Vec<PeerDetails> {
+    ) -> Vec<PeerInfo> {
         let now = ctx.now();
         let gossip = &ctx.swarm.behaviour().gossip;
         ctx.peers
@@ -115,7 +116,7 @@ impl Reporter {
             .filter_map(|(id, peer)| {
                 let best = peer.best()?;
                 let connection = peer.connections.first()?;
-                let info = PeerInfo {
+                Some(PeerInfo {
                     number: peer.key.0,
                     peer_id: id.to_string(),
                     address: connection.address.to_string(),
@@ -134,9 +135,6 @@ impl Reporter {
                     gossip_score: gossip.peer_score(id).unwrap_or_default(),
                     messages_received: peer.received,
                     messages_sent: peer.sent,
-                };
-                Some(PeerDetails {
-                    info,
                     presync_height: sync.machine.presync_height(peer.key),
                     exchanges_addresses: peer.exchanges_addresses,
                     addresses_received: peer.addresses_received,

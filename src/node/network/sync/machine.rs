@@ -1,10 +1,9 @@
 //! The sync state machine: dispatches events to header sync and block download.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use quarry_core::primitives::{Block, BlockHash};
+use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 
 use super::blocks::BlockSync;
@@ -16,9 +15,8 @@ use super::shared::{Peer, Shared};
 use super::timeouts::Progress;
 use super::types::{
     BetterChain, CandidateTips, ChainSnapshot, PeerChains, PeerKey, PeerStatus, RequestFailure,
-    RequestId, SyncAction, SyncEvent, SyncMisbehavior, SyncState,
+    RequestId, SyncAction, SyncEvent, SyncMisbehavior,
 };
-use crate::chain::PreparedBlock;
 use crate::network::limits::STALL_TIMEOUT;
 
 /// Sizes of the collections in a [`Sync`] that peers can cause to grow.
@@ -229,12 +227,6 @@ impl Sync {
         }
     }
 
-    /// Returns the prepared form of a block in the latest [`SyncAction::ValidateBlocks`].
-    pub(crate) fn take_prepared(&mut self, block: Arc<Block>) -> PreparedBlock {
-        let prepared = self.blocks.downloads.take_prepared(&block.hash());
-        prepared.unwrap_or_else(|| PreparedBlock::received(block))
-    }
-
     /// Whether a block has arrived, or is requested from a peer that has not stalled.
     pub(crate) fn is_downloading_block(&self, hash: &BlockHash) -> bool {
         self.blocks.downloads.is_assigned(hash)
@@ -262,21 +254,14 @@ impl Sync {
         self.headers.best_claim(&self.shared, is_in_ibd, is_trusted)
     }
 
-    /// Returns the progress of sync.
-    pub fn state(&self) -> SyncState {
-        let (height, target) = (
-            self.shared.snapshot.tip_height,
-            self.shared.snapshot.goal_height,
-        );
-        match self.best_claim(|_| true) {
-            _ if self.shared.peers.is_empty() => SyncState::Alone,
-            Some(claim) => SyncState::Headers {
-                height: target,
-                target: claim.end.best_height,
-            },
-            None if self.is_downloading() => SyncState::Blocks { height, target },
-            None => SyncState::Synced { height },
-        }
+    /// Number of blocks between our tip and the best chain that is being downloaded or credibly
+    /// claimed.
+    #[cfg(test)]
+    pub(super) fn blocks_behind(&self) -> u32 {
+        let chains = self.peer_chains(|_| true);
+        let chains = chains.download.into_iter().chain(chains.claim);
+        let missing = chains.map(|it| it.end.best_height.saturating_sub(it.height));
+        missing.max().unwrap_or(0)
     }
 
     pub(crate) fn peer_chains(&self, is_trusted: impl Fn(PeerKey) -> bool) -> PeerChains {

@@ -1,8 +1,6 @@
 //! The events, actions and data types of the sync state machine.
 
-use std::sync::Arc;
-
-use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode, Work};
+use quarry_core::primitives::{BlockHash, BlockHeader, Work};
 
 use super::presync::HeadersPresync;
 use crate::chain::PreparedBlock;
@@ -76,53 +74,19 @@ pub struct ChainSnapshot {
 /// A block that a peer has sent.
 #[derive(Debug)]
 pub(crate) struct Download {
-    pub(super) block: Arc<Block>,
-    pub(super) hash: BlockHash,
+    pub(super) block: PreparedBlock,
     /// Size of the block and its signature hints.
     pub(super) bytes: usize,
-    pub(super) prepared: Option<Box<PreparedBlock>>,
-}
-
-impl Download {
-    /// A block that is ready for the chain, and took `bytes` in its response.
-    pub(crate) fn prepared(prepared: PreparedBlock, bytes: usize) -> Self {
-        Self {
-            block: Arc::clone(prepared.block()),
-            hash: prepared.hash(),
-            bytes,
-            prepared: Some(Box::new(prepared)),
-        }
-    }
-
-    pub(super) fn unprepared(block: Arc<Block>) -> Self {
-        Self {
-            hash: block.hash(),
-            bytes: block.encoded_len(),
-            block,
-            prepared: None,
-        }
-    }
 }
 
 /// A decoded blocks response.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct BlocksResponse {
     pub(crate) blocks: Vec<Download>,
     /// A compact block in place of `blocks`. The driver takes it out.
     pub(crate) compact: Option<Box<CompactBlock>>,
     /// Whether the peer left this response's size out of its quota for us.
     pub(crate) is_unmetered: bool,
-}
-
-impl BlocksResponse {
-    /// A metered response whose blocks have not been prepared for the chain.
-    pub(super) fn unprepared(blocks: Vec<Arc<Block>>) -> Self {
-        Self {
-            blocks: blocks.into_iter().map(Download::unprepared).collect(),
-            compact: None,
-            is_unmetered: false,
-        }
-    }
 }
 
 /// An input to the sync state machine.
@@ -253,12 +217,7 @@ pub(crate) enum SyncAction {
         presync: Option<Box<HeadersPresync>>,
     },
     /// Submit blocks to the chain in order, after the blocks of all earlier actions.
-    ValidateBlocks {
-        /// The blocks, in chain order.
-        blocks: Vec<Arc<Block>>,
-        /// Whether more blocks will follow, so that the chain can batch its writes.
-        more: bool,
-    },
+    ValidateBlocks(Vec<PreparedBlock>),
     /// Penalize a peer.
     Misbehaved {
         peer: PeerKey,
@@ -326,70 +285,4 @@ pub(crate) struct PeerChains {
     pub(crate) has_other_chain: bool,
     /// Whether the node still waits for its peers after its start.
     pub(crate) is_connecting: bool,
-}
-
-/// The progress of chain sync, in heights, for users of the library. The node itself compares work.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SyncState {
-    /// No peer has completed the status handshake.
-    Alone,
-    /// Headers are being downloaded.
-    Headers {
-        /// Height of our best header.
-        height: u32,
-        /// The highest tip claimed by a peer.
-        target: u32,
-    },
-    /// Blocks are being downloaded: a peer that has them is connected, and download started or
-    /// progressed within the last 15 s.
-    Blocks {
-        /// Height of our tip.
-        height: u32,
-        /// Height of the sync target.
-        target: u32,
-    },
-    /// No peer is known to deliver a better chain. Headers with more work may exist whose blocks
-    /// are unavailable.
-    Synced {
-        /// Height of our tip.
-        height: u32,
-    },
-}
-
-impl SyncState {
-    /// Like [`Self::is_initial_block_download`], but also true if a peer merely claims to be far
-    /// ahead.
-    pub const fn is_behind(&self) -> bool {
-        match self {
-            Self::Blocks { height, target } | Self::Headers { height, target } => {
-                target.saturating_sub(*height) > IBD_THRESHOLD
-            }
-            Self::Alone | Self::Synced { .. } => false,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn released_ibd_predicate_keeps_its_meaning() {
-        let (height, target) = (10, 10 + IBD_THRESHOLD);
-        let more = target + 1;
-        assert!(!SyncState::Blocks { height, target }.is_initial_block_download());
-        let far = SyncState::Blocks {
-            height,
-            target: more,
-        };
-        assert!(far.is_initial_block_download());
-        let claimed = SyncState::Headers {
-            height,
-            target: u32::MAX,
-        };
-        assert!(!claimed.is_initial_block_download());
-        assert!(!SyncState::Alone.is_initial_block_download());
-        // The state machine also reports `Synced` when the blocks for known headers are withheld.
-        assert!(!SyncState::Synced { height }.is_initial_block_download());
-    }
 }

@@ -10,23 +10,22 @@ mod validation;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use libp2p::{PeerId, identify};
-use quarry_core::primitives::{Block, BlockHash};
+use libp2p::PeerId;
+use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 use tokio::sync::oneshot;
 
 use crate::chain::PreparedBlock;
 use crate::network::SyncProgress;
-use crate::network::behaviour::protocol_id;
 use crate::network::context::{Context, Effect, Outgoing};
 use crate::network::peers::Misbehavior;
-use crate::network::req_resp::{Envelope, Reply, Version};
+use crate::network::req_resp::{Envelope, Version};
 use crate::network::sync::{
     BlocksResponse, ChainSnapshot, PeerChains, PeerKey, Reconstructing, RequestFailure, RequestId,
     Sync, SyncAction, SyncEvent, SyncMisbehavior,
 };
 use crate::network::task_result::TaskResult;
-use crate::wire::{Extension, HeadersRequest, Protocol, Request, Response};
+use crate::wire::{HeadersRequest, Request, Response};
 pub(crate) use chain_snapshot::{SnapshotSource, chain_up_to, exceeds_tip_work};
 use decoder::Decoder;
 use hint_sources::HintSources;
@@ -156,10 +155,11 @@ impl SyncDriver {
         ctx: &mut Context,
         peer: PeerId,
         request: RequestId,
-        reply: Reply,
+        version: Version,
+        response: Response,
     ) {
-        match reply {
-            Reply::EncodedBlocks(version, bytes) => {
+        match response {
+            Response::EncodedBlocks(bytes) => {
                 let spec = Arc::clone(ctx.chain.reader().spec());
                 let source = self.hint_sources.of(peer);
                 // The request stays in flight until the result arrives, which bounds these tasks.
@@ -171,16 +171,14 @@ impl SyncDriver {
                     TaskResult::BlocksDecoded(request, result)
                 });
             }
-            Reply::Message(Response::Headers(headers)) => {
+            Response::Headers(headers) => {
                 self.handle(ctx, SyncEvent::HeadersReceived { request, headers })
             }
-            Reply::Message(Response::RateLimited) => {
+            Response::RateLimited => {
                 self.on_request_failed(ctx, request, RequestFailure::RateLimited)
             }
             // Unreachable in practice: each codec decodes only its own protocol's responses.
-            Reply::Message(_) | Reply::Extended(..) | Reply::HintedBlocks(_) => {
-                self.on_request_failed(ctx, request, RequestFailure::Malformed)
-            }
+            _ => self.on_request_failed(ctx, request, RequestFailure::Malformed),
         }
     }
 
@@ -293,14 +291,12 @@ impl SyncDriver {
                 } => {
                     let version = self.blocks_version(ctx, peer);
                     // A compact response has one block, so each further one would cost a round trip.
-                    let is_compact = hashes.len() == 1
+                    let compact = hashes.len() == 1
                         && version == Version::V2
-                        && serves_extensions(ctx, peer)
                         && is_near_tip(ctx, &hashes[0])
                         && self.try_compact(hashes[0], Some(request));
-                    let envelope = Envelope::new(Request::Blocks(hashes), version);
-                    let extension = is_compact.then_some(Extension::WantCompact);
-                    send_request(ctx, peer, request, envelope.with(extension));
+                    let message = Request::Blocks { hashes, compact };
+                    send_request(ctx, peer, request, Envelope::new(message, version));
                 }
                 SyncAction::ValidateHeaders {
                     peer,
@@ -314,7 +310,7 @@ impl SyncDriver {
                     );
                     ctx.tasks.spawn(call);
                 }
-                SyncAction::ValidateBlocks { blocks, .. } => self.submit(ctx, blocks),
+                SyncAction::ValidateBlocks(blocks) => self.submit(ctx, blocks),
                 SyncAction::Misbehaved {
                     peer,
                     misbehavior: SyncMisbehavior::Silent,
@@ -354,13 +350,9 @@ impl SyncDriver {
             && !attempts.any(|(tried, open)| tried == hash && open.is_some())
     }
 
-    /// The version in which to request blocks: with hints, unless the peer has none or wrong ones.
+    /// The version in which to request blocks: with hints, unless the peer is basic or sent wrong ones.
     fn blocks_version(&mut self, ctx: &Context, key: PeerKey) -> Version {
-        let serves_hints = |id: &PeerId| {
-            ctx.peers
-                .get(id)
-                .is_some_and(|peer| peer.serves_hints || peer.serves_extensions)
-        };
+        let serves_hints = |id: &PeerId| ctx.peers.get(id).is_some_and(|peer| !peer.is_basic);
         match ctx.peers.by_key(key).filter(serves_hints) {
             Some(id) if !self.hint_sources.of(id).has_failed() => Version::V2,
             _ => Version::V1,
@@ -368,13 +360,12 @@ impl SyncDriver {
     }
 
     /// Submits blocks to the chain in order, in as many validation tasks as they fill.
-    fn submit(&mut self, ctx: &mut Context, blocks: Vec<Arc<Block>>) {
+    fn submit(&mut self, ctx: &mut Context, blocks: Vec<PreparedBlock>) {
         let in_batches = self.progress(ctx).is_syncing();
         let mut task: Vec<PreparedBlock> = Vec::new();
         let mut bytes = 0;
         let count = blocks.len();
         for (number, block) in (1..).zip(blocks) {
-            let block = self.machine.take_prepared(block);
             bytes += block.raw_len();
             task.push(block);
             if number == count || task.len() >= TASK_BLOCKS || bytes >= TASK_BYTES {
@@ -388,20 +379,6 @@ impl SyncDriver {
             }
         }
     }
-}
-
-/// Records whether a peer serves signature hints. Until it has identified itself or sent a mempool
-/// digest, we request blocks in version 1.
-pub(crate) fn on_identify(ctx: &mut Context, id: &PeerId, info: &identify::Info) {
-    let hinted = protocol_id(&ctx.network.chain_id, Protocol::Blocks, Version::V2);
-    if let Some(peer) = ctx.peers.get_mut(id) {
-        peer.serves_hints = info.protocols.contains(&hinted);
-    }
-}
-
-fn serves_extensions(ctx: &Context, key: PeerKey) -> bool {
-    let peer = ctx.peers.by_key(key).and_then(|id| ctx.peers.get(&id));
-    peer.is_some_and(|peer| peer.serves_extensions)
 }
 
 /// Whether our mempool may have the transactions of a missing block. Those of a block that competes

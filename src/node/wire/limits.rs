@@ -1,11 +1,6 @@
 //! Size limits of P2P messages. Receivers enforce them, so they are part of the protocol: lowering
 //! one breaks compatibility with nodes that still send more.
 
-mod compat;
-
-#[allow(deprecated)]
-pub use compat::*;
-
 /// Maximum hashes in a block locator. The step size doubles, so 64 suffice for any height.
 pub const MAX_LOCATOR: usize = 64;
 /// Maximum headers per response (160 kB). A full response means that more may follow.
@@ -49,5 +44,7 @@ pub(crate) const MAX_MEMPOOL_IDS: usize = 5_120;
 pub(crate) const MAX_MEMPOOL_BUCKETS: usize = 8_192;
 /// Maximum size of a block transactions request in bytes.
 pub(super) const MAX_BLOCK_TRANSACTIONS_REQUEST: usize = 64 << 10;
+/// Maximum size of a blocks response in bytes, in either version.
+pub(super) const MAX_BLOCKS_RESPONSE: usize = 8 << 20;
 /// Length of a serialized block header in bytes.
 pub(super) const HEADER_BYTES: usize = 80;
