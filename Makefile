@@ -173,9 +173,9 @@ test-containers: dist #- Test the image alone and under Compose, the Helm chart 
 	@deploy/setup tests helm kubernetes clients
 	$(NEXTEST) --run-ignored all --no-capture --test containers $(ARGS)
 
-compat: ## Check the documented names, and the stored data of every release (docs/compatibility.md)
+compat: ## Check the documented names, the bytes on the wire, and the stored data of every release (docs/compatibility.md)
 	@deploy/setup runner
-	$(NEXTEST) --test cli compat::
+	$(NEXTEST) --lib --test cli compat:: wire::tests:: wallet::persist::tests::
 
 oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
 	@deploy/setup oracle

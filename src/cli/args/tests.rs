@@ -290,7 +290,7 @@ fn commands_quoted_in_the_docs_exist() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     for path in markdown_files(&root.join("docs"))
         .into_iter()
-        .chain([root.join("README.md")])
+        .chain(["README.md", "CHANGELOG.md"].map(|name| root.join(name)))
     {
         let text = fs::read_to_string(&path).expect("read the document");
         let typed = ["$ quarry ", "`quarry "].map(|start| text.split(start).skip(1));

@@ -191,7 +191,7 @@ fn fetch(
     let advice = match (runtime.block_on(fetch_spec(invitation, key)), known) {
         (Ok(spec), _) | (Err(FetchError::Unsupported), Some(spec)) => return Ok(spec),
         (Err(error @ FetchError::Unsupported), None) => format!(
-            "{error}; upgrade it, or save the output of `quarry chain show` on that node as FILE, and replace --join with --chain FILE --peer {address}"
+            "{error}; save the output of `quarry chain show` on that node as FILE, and replace --join with --chain FILE --peer {address}"
         ),
         (Err(error), _) => error.to_string(),
     };

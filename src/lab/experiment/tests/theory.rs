@@ -61,7 +61,7 @@ fn results_agree_with_the_theory_when_blocks_are_slow_beside_the_delays() {
 }
 
 /// If this fails, the model or a file format has changed, and published runs can no longer be
-/// repeated. If you change the digest, `docs/compatibility.md` must name the releases whose
+/// repeated. If you change the digest, `CHANGELOG.md` must name the releases whose
 /// results differ.
 #[test]
 fn files_of_a_seed_have_a_fixed_digest() {

@@ -34,10 +34,8 @@ pub struct SyncProgress {
     /// The height of that chain.
     pub target: u32,
     /// Whether the node still waits for its peers after its start.
-    #[serde(default)]
     pub connecting: bool,
     /// Whether the node goes on without a chain that is far ahead, because no peer delivers it.
-    #[serde(default)]
     pub undelivered: bool,
 }
 

@@ -224,8 +224,7 @@ fn result_without_a_required_key_is_rejected() {
             }
         }
     }
-    let defaults = ["connecting", "undelivered"].map(|key| format!("getblockchaininfo/sync/{key}"));
-    assert_eq!(may_be_missing, defaults.into());
+    assert_eq!(may_be_missing, BTreeSet::new());
 }
 
 #[test]
