@@ -1,5 +1,7 @@
 //! Bitcoin's formats, the consensus rules and the nonce scanner, without storage or networking.
 
+#![warn(unreachable_pub)]
+
 pub mod consensus;
 pub mod keys;
 #[cfg(unix)]

@@ -4,6 +4,8 @@
 //! It returns data and errors, which the command line prints. `docs/dev/architecture.md` describes
 //! the modules.
 
+#![warn(unreachable_pub)]
+
 pub mod class;
 pub mod dashboard;
 pub mod directory;

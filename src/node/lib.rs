@@ -1,5 +1,7 @@
 //! The node: its chain, mempool, miner, wallets, P2P network and servers.
 
+#![warn(unreachable_pub)]
+
 pub mod chain;
 pub mod events;
 pub mod explorer;

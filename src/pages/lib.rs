@@ -1,8 +1,10 @@
 //! The dashboard and the student's page, with their languages. The lab serves them, and the playground
 //! shows the dashboard without a server.
 
+#![warn(unreachable_pub)]
+
 pub mod assets;
 mod language;
 pub mod saved_run;
 
-pub use language::{Language, Languages};
+pub use language::Languages;

@@ -112,7 +112,7 @@ impl LabError {
     }
 
     /// Returns the error for a double spend of a payment that does not exist.
-    pub fn unknown_payment(name: &str) -> Self {
+    pub(crate) fn unknown_payment(name: &str) -> Self {
         let name = excerpt(name);
         Self::invalid(format!(
             "no payment of this network has the txid or label '{name}'; make that payment first"
@@ -120,13 +120,13 @@ impl LabError {
     }
 
     /// Returns the error for a double spend by another node than `sender`.
-    pub fn other_sender(sender: usize) -> Self {
+    pub(crate) fn other_sender(sender: usize) -> Self {
         Self::invalid(format!(
             "only node {sender}, which made that payment, can spend its coins again"
         ))
     }
 
-    pub fn rival_too_large(amount: Amount) -> Self {
+    pub(crate) fn rival_too_large(amount: Amount) -> Self {
         Self::invalid(format!(
             "the coins of that payment are worth less than {amount}"
         ))

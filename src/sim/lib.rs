@@ -3,6 +3,8 @@
 //! A scenario sends actions to a back end, and reads one event log from it. [`model::backend`]
 //! defines that boundary. `docs/dev/architecture.md` describes the modules.
 
+#![warn(unreachable_pub)]
+
 pub mod error;
 pub mod live;
 pub mod model;

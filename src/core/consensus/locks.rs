@@ -4,7 +4,7 @@ use crate::primitives::{Coin, SEQUENCE_FINAL, Transaction};
 
 /// Lock times below this value are block heights; the others are Unix times (Bitcoin Core's
 /// `LOCKTIME_THRESHOLD`).
-pub const LOCK_TIME_THRESHOLD: u32 = 500_000_000;
+pub(super) const LOCK_TIME_THRESHOLD: u32 = 500_000_000;
 
 /// Sequence flag that disables the relative lock time (BIP68).
 const SEQUENCE_DISABLED: u32 = 1 << 31;

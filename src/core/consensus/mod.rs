@@ -41,22 +41,22 @@ mod transaction;
 mod tests;
 
 pub use block::{
-    BlockEffect, CheckedBlock, ConnectContext, check_block_context_free, check_block_contextual,
+    CheckedBlock, ConnectContext, check_block_context_free, check_block_contextual,
     check_hashed_block_context_free, connect_block, height_push,
 };
 pub use coinbase::coinbase;
 pub use error::{BlockValidationResult, RuleError};
 pub use header::{check_header_context_free, check_header_contextual};
 pub use header_chain::HeaderChain;
-pub use locks::{LOCK_TIME_THRESHOLD, has_relative_lock, is_final};
-pub use network_name::{NetworkNameError, check_network_name};
+pub use locks::{has_relative_lock, is_final};
+pub use network_name::check_network_name;
 pub use parent_context::{MEDIAN_TIME_SPAN, ParentContext, median_time};
 pub use relay::min_relay_height;
-pub use retarget::{RequiredBits, exponential_target, required_bits, times_with_equal_bits};
+pub use retarget::{required_bits, times_with_equal_bits};
 pub use script_batch::{
     InputRange, full_batch_size, shared_batch_size, verify_input_ranges, verify_range_groups,
 };
-pub use spec::{BLOCK_VERSION, ChainSpec, GenesisPayout, GenesisSpec, Retarget};
+pub use spec::{BLOCK_VERSION, ChainSpec, GenesisPayout, Retarget};
 pub use spec_file::SpecError;
 pub use transaction::{
     COINBASE_SCRIPT_LEN, ScriptChecks, SharedScriptChecks, SpendContext,

@@ -98,7 +98,12 @@ pub fn times_with_equal_bits(
 /// As in aserti3-2d (Bitcoin Cash, 2020-11-15 upgrade), the exponent is fixed-point with 16
 /// fractional bits, and a cubic polynomial approximates 2^x for the fraction within 0.013%. `late`
 /// and `half_life` are in seconds.
-pub fn exponential_target(reference: Target, late: i64, half_life: i64, limit: Target) -> Target {
+pub(crate) fn exponential_target(
+    reference: Target,
+    late: i64,
+    half_life: i64,
+    limit: Target,
+) -> Target {
     /// The fixed-point representation of 1.
     const RADIX: i64 = 1 << 16;
     let exponent = i128::from(late) * i128::from(RADIX) / i128::from(half_life);

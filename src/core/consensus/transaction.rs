@@ -242,7 +242,11 @@ impl SharedScriptChecks {
     ///
     /// # Errors
     /// The first failure in the range.
-    pub fn verify_inputs(&self, tx: &Transaction, range: Range<usize>) -> Result<(), RuleError> {
+    pub(crate) fn verify_inputs(
+        &self,
+        tx: &Transaction,
+        range: Range<usize>,
+    ) -> Result<(), RuleError> {
         self.with_digests(tx, &range, |digests| {
             verify_scripts(tx, &self.key_hashes, digests, range.clone())
         })

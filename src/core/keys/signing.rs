@@ -85,7 +85,7 @@ pub fn parse_script_sig(script: &Script) -> Result<(Signature, PublicKey), Scrip
 
 /// Like [`parse_script_sig`], but leaves the key unchecked, because decompressing it costs a square
 /// root. `verify_groups` rejects an invalid key.
-pub fn split_script_sig(script: &Script) -> Option<(Signature, [u8; 33])> {
+pub(crate) fn split_script_sig(script: &Script) -> Option<(Signature, [u8; 33])> {
     parse_pushes(script).ok()
 }
 

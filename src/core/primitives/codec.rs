@@ -164,7 +164,10 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::list`].
-    pub fn list_at<T: Decode>(&mut self, at: &mut dyn FnMut(usize)) -> Result<Vec<T>, DecodeError> {
+    pub(crate) fn list_at<T: Decode>(
+        &mut self,
+        at: &mut dyn FnMut(usize),
+    ) -> Result<Vec<T>, DecodeError> {
         let count = self.count::<T>()?;
         let mut items = Vec::with_capacity(count);
         for _ in 0..count {

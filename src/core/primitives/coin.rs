@@ -48,11 +48,16 @@ mod key_hash_bytes {
     use super::PubkeyHash;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    pub fn serialize<S: Serializer>(hash: &PubkeyHash, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(super) fn serialize<S: Serializer>(
+        hash: &PubkeyHash,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         hash.to_bytes().serialize(serializer)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PubkeyHash, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<PubkeyHash, D::Error> {
         <[u8; 20]>::deserialize(deserializer).map(PubkeyHash::from_bytes)
     }
 }
@@ -125,7 +130,7 @@ impl UtxoDiff {
     }
 
     /// Looks up a coin in the UTXO set that results from applying this diff to `below`.
-    pub fn coin_over(&self, outpoint: &OutPoint, below: &impl UtxoView) -> Option<Coin> {
+    pub(crate) fn coin_over(&self, outpoint: &OutPoint, below: &impl UtxoView) -> Option<Coin> {
         match self.created.get(outpoint) {
             Some(coin) => Some(*coin),
             None if self.spent.contains_key(outpoint) => None,

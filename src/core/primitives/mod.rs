@@ -26,10 +26,8 @@ pub use clock::unix_now;
 pub use codec::{Decode, DecodeError, Encode, Reader, compact_size_len, write_compact_size};
 pub use coin::{BlockUndo, Coin, UtxoDiff, UtxoView, coins_of};
 pub use coin_map::{CoinHasher, CoinMap, coin_map};
-pub use coin_stats::{CoinAccumulator, CoinStats};
-pub use hash::{
-    BlockHash, ChainId, HashParseError, MerkleRoot, PubkeyHash, Txid, hash160, sha256, sha256d,
-};
+pub use coin_stats::CoinStats;
+pub use hash::{BlockHash, ChainId, MerkleRoot, PubkeyHash, Txid, hash160, sha256, sha256d};
 pub use merkle::merkle_root;
 pub use merkle_proof::MerkleProof;
 pub use muhash::MuHash;

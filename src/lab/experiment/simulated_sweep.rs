@@ -115,7 +115,7 @@ fn problems(sweep: &Sweep) -> (Option<String>, Option<String>) {
 }
 
 /// Does the runs of the plan's shard, or does all missing runs and writes the report.
-pub fn run(
+pub(super) fn run(
     plan: &Plan,
     mut sweep: Sweep,
     settings: &Settings,

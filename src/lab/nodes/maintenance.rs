@@ -40,7 +40,7 @@ fn largest_miners(reconciler: &Reconciler) -> Vec<Arc<NodeClient>> {
 
 /// Until the lab stops, repeats controls that a node has missed, stops the dialling of nodes that
 /// have exited, and reports miners that fall behind their rate.
-pub fn run(reconciler: &Reconciler) {
+pub(super) fn run(reconciler: &Reconciler) {
     let cluster = &reconciler.cluster;
     let mut slow = BTreeSet::new();
     while cluster.sleep(CHECK_INTERVAL).is_ok() {

@@ -60,7 +60,7 @@ pub(super) struct TipChange<'p> {
 }
 
 impl<'p> TipChange<'p> {
-    pub fn new(pending: Option<&'p PendingWrite>) -> Self {
+    pub(super) fn new(pending: Option<&'p PendingWrite>) -> Self {
         let new_block = pending.and_then(|pending| pending.block.as_ref());
         Self {
             pending,
@@ -422,12 +422,12 @@ impl Engine {
     }
 
     /// Whether there are committed blocks that [`Engine::sync`] still has to fsync.
-    pub const fn has_unsynced(&self) -> bool {
+    pub(crate) const fn has_unsynced(&self) -> bool {
         self.sync_writes && self.unsynced > 0
     }
 
     /// Fsyncs all commits so far.
-    pub fn sync(&mut self) -> Result<(), StorageError> {
+    pub(super) fn sync(&mut self) -> Result<(), StorageError> {
         if self.has_unsynced() {
             self.shared.store.sync()?;
         }
@@ -465,7 +465,7 @@ impl Engine {
     /// Marks a block invalid and disconnects it if it is on the active chain (`invalidateblock`).
     ///
     /// The flag and the block's disconnection share one batch, so a crash keeps both or neither.
-    pub fn invalidate(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
+    pub(crate) fn invalidate(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
         let known = self
             .shared
             .block_index()
@@ -479,7 +479,7 @@ impl Engine {
     }
 
     /// Clears the invalid flag of a block, its ancestors and its descendants (`reconsiderblock`).
-    pub fn reconsider(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
+    pub(crate) fn reconsider(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
         let shared = Arc::clone(&self.shared);
         if shared.block_index().get(hash).is_none() {
             return Err(SubmitError::UnknownBlock(*hash));
@@ -509,7 +509,7 @@ impl Engine {
     }
 
     /// Makes a block the tip, unless another chain has more work (`preciousblock`).
-    pub fn prefer(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
+    pub(crate) fn prefer(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
         if self.shared.block_index().get(hash).is_none() {
             return Err(SubmitError::UnknownBlock(*hash));
         }
@@ -524,7 +524,7 @@ impl Engine {
     }
 
     /// Flushes the database before a graceful shutdown.
-    pub fn flush(&self) -> Result<(), StorageError> {
+    pub(super) fn flush(&self) -> Result<(), StorageError> {
         self.shared.store.flush()
     }
 }

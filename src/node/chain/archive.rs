@@ -30,11 +30,11 @@ fn min_batch() -> u32 {
 pub(super) struct Archive(pub Arc<Store>);
 
 impl Archive {
-    pub fn hash_at(&self, height: u32) -> Option<BlockHash> {
+    pub(super) fn hash_at(&self, height: u32) -> Option<BlockHash> {
         self.checked(active_hash(&self.0, height))
     }
 
-    pub fn checked<T>(&self, result: Result<T, StorageError>) -> Option<T> {
+    pub(super) fn checked<T>(&self, result: Result<T, StorageError>) -> Option<T> {
         result.map_err(|error| self.0.refuse_writes(&error)).ok()
     }
 }

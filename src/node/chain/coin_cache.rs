@@ -55,13 +55,13 @@ pub(super) struct CoinCache {
 }
 
 impl CoinCache {
-    pub fn get(&self, outpoint: &OutPoint) -> Option<Coin> {
+    pub(super) fn get(&self, outpoint: &OutPoint) -> Option<Coin> {
         let shard = self.shards.get(self.shard_of(outpoint))?;
         shard.get(outpoint).map(|coin| coin.unpack())
     }
 
     /// Applies a change of the UTXO set.
-    pub fn apply(&mut self, diff: &UtxoDiff) {
+    pub(super) fn apply(&mut self, diff: &UtxoDiff) {
         self.shards.resize_with(SHARDS, CoinMap::default);
         for (outpoint, _) in diff.spent() {
             let at = self.shard_of(outpoint);
@@ -90,7 +90,7 @@ impl CoinCache {
     }
 
     /// Empties the cache and frees its memory.
-    pub fn clear(&mut self) {
+    pub(super) fn clear(&mut self) {
         self.shards = Vec::new();
     }
 }

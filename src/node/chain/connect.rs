@@ -65,10 +65,10 @@ pub(super) struct ChainUpdate<'s, 't> {
 /// A [`ChainUpdate`] that is ready to commit.
 pub(super) struct FinishedUpdate<'s> {
     pub batch: Batch<'s>,
-    pub diff: UtxoDiff,
+    pub(crate) diff: UtxoDiff,
     pub stats: CoinStats,
     /// The disconnected and connected blocks, up to `CACHED_BLOCK_BYTES`.
-    pub cached_blocks: HashMap<BlockHash, CheckedBlock>,
+    pub(crate) cached_blocks: HashMap<BlockHash, CheckedBlock>,
 }
 
 /// A layered view of the UTXO set: uncommitted diffs, then the coin cache, then the database.
@@ -112,7 +112,7 @@ impl CoinsView<'_> {
 
 /// The effects of connecting a block, pending script verification.
 pub(super) struct ConnectEffects {
-    pub diff: UtxoDiff,
+    pub(crate) diff: UtxoDiff,
     pub undo: BlockUndo,
     /// Must succeed before the effects are committed.
     pub scripts: Option<PendingScripts>,
@@ -197,7 +197,7 @@ struct Unverified {
 
 impl<'s, 't> ChainUpdate<'s, 't> {
     /// Starts at the active tip; `batch` may already hold the body of a new block.
-    pub fn new(
+    pub(super) fn new(
         shared: &'s SharedState,
         block_index: &'t BlockIndex,
         cache: &'t CoinCache,
@@ -217,18 +217,18 @@ impl<'s, 't> ChainUpdate<'s, 't> {
     }
 
     /// The write batch under construction.
-    pub const fn batch(&mut self) -> &mut Batch<'s> {
+    pub(crate) const fn batch(&mut self) -> &mut Batch<'s> {
         &mut self.batch
     }
 
     /// Whether the update must be committed before more blocks are added.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         let coins = self.diff.created().size_hint().0 + self.diff.spent().size_hint().0;
         self.batch.size() + coins * COIN_BYTES >= max_update_bytes()
     }
 
     /// Disconnects the current tip.
-    pub fn disconnect(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
+    pub(crate) fn disconnect(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
         let store = &self.shared.store;
         let block = stored_block(store, hash)?;
         let undo = store.undo(hash)?.ok_or_else(|| missing("undo", hash))?;
@@ -268,7 +268,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
 
     /// Connects a block after checking all rules except scripts. [`ChainUpdate::verify`] waits for
     /// those.
-    pub fn connect(
+    pub(super) fn connect(
         &mut self,
         hash: &BlockHash,
         new_block: Option<&NewBlock>,
@@ -323,7 +323,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
     }
 
     /// Waits until the scripts of all connected blocks are verified.
-    pub fn verify(&mut self) -> Result<(), ConnectError> {
+    pub(super) fn verify(&mut self) -> Result<(), ConnectError> {
         while !self.unverified.is_empty() {
             self.verify_next()?;
         }
@@ -359,7 +359,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
 
     /// Adds the UTXO changes and the UTXO set statistics at `tip` to the batch.
     /// [`ChainUpdate::verify`] must have succeeded.
-    pub fn finish(
+    pub(super) fn finish(
         mut self,
         before: &CoinStats,
         tip: &BlockHash,

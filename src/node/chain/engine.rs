@@ -58,14 +58,14 @@ pub(super) struct PendingWrite {
     /// Blocks whose header records must be written.
     pub changed: Vec<BlockHash>,
     /// Whether `block` is one of a series; see [`PreparedBlock::defer_sync`].
-    pub expects_more: bool,
+    pub(crate) expects_more: bool,
     /// The announcement of `block`, published once it is on disk.
     pub seen: Option<BlockSeen>,
 }
 
 impl PendingWrite {
     /// A change of header records only.
-    pub const fn of_records(changed: Vec<BlockHash>) -> Self {
+    pub(crate) const fn of_records(changed: Vec<BlockHash>) -> Self {
         Self {
             block: None,
             raw: Vec::new(),
@@ -91,7 +91,7 @@ pub(super) struct Engine {
 impl Engine {
     /// Loads the block index, connects the genesis block in a new database, and completes any tip
     /// change that a crash interrupted.
-    pub fn open(
+    pub(super) fn open(
         store: Store,
         spec: Arc<ChainSpec>,
         events: EventLog,
@@ -156,7 +156,7 @@ impl Engine {
         Ok(engine)
     }
 
-    pub const fn shared(&self) -> &Arc<SharedState> {
+    pub(super) const fn shared(&self) -> &Arc<SharedState> {
         &self.shared
     }
 
@@ -197,7 +197,7 @@ impl Engine {
     }
 
     /// Accepts headers in order, stopping at the first invalid one. Each needs a known parent.
-    pub fn accept_headers(
+    pub(crate) fn accept_headers(
         &mut self,
         headers: &[BlockHeader],
         now: u64,
@@ -254,7 +254,7 @@ impl Engine {
 
     /// Accepts a block whose parent header is known, and activates its chain if that is the best.
     /// A block that extends the tip is durable only after [`Engine::sync`].
-    pub fn accept_block(
+    pub(crate) fn accept_block(
         &mut self,
         block: PreparedBlock,
         now: u64,

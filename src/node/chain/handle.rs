@@ -182,7 +182,7 @@ impl ChainHandle {
     ///
     /// # Panics
     /// Panics if called from an async runtime.
-    pub fn sync_blocking(&self) -> Result<(), SubmitError> {
+    pub(crate) fn sync_blocking(&self) -> Result<(), SubmitError> {
         self.request_blocking(Command::Sync)
     }
 
@@ -266,7 +266,7 @@ impl ChainHandle {
     }
 
     /// The node-wide event log.
-    pub fn events(&self) -> &EventLog {
+    pub(crate) fn events(&self) -> &EventLog {
         &self.shared.events
     }
 
@@ -276,7 +276,7 @@ impl ChainHandle {
     }
 
     /// The cache of transactions whose scripts have been verified.
-    pub fn signature_cache(&self) -> &Arc<SignatureCache> {
+    pub(crate) fn signature_cache(&self) -> &Arc<SignatureCache> {
         &self.shared.signatures
     }
 
@@ -302,7 +302,7 @@ impl ChainHandle {
     /// Signals that the node is shutting down. Work in progress is completed, except reorgs and
     /// other multi-block tip changes: they could outlast the shutdown, so the next startup
     /// completes them.
-    pub fn begin_shutdown(&self) {
+    pub(crate) fn begin_shutdown(&self) {
         self.shared.is_shutting_down.store(true, Ordering::Relaxed);
     }
 

@@ -139,7 +139,7 @@ impl Segment {
 }
 
 impl<'s> IbdPipeline<'s> {
-    pub fn new(shared: &'s SharedState) -> Self {
+    pub(super) fn new(shared: &'s SharedState) -> Self {
         Self {
             shared,
             full: None,
@@ -147,12 +147,12 @@ impl<'s> IbdPipeline<'s> {
         }
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.full.is_none() && self.open.blocks.is_empty()
     }
 
     /// Hash of the last staged block.
-    pub fn last(&self) -> Option<BlockHash> {
+    pub(super) fn last(&self) -> Option<BlockHash> {
         let last = self.staged().next_back();
         last.map(|staged| staged.checked.hash())
     }
@@ -163,7 +163,7 @@ impl<'s> IbdPipeline<'s> {
     }
 
     /// Stages a block of a series. If it needs the single-block path, returns it and changes nothing.
-    pub fn stage(
+    pub(crate) fn stage(
         &mut self,
         engine: &mut Engine,
         block: PreparedBlock,
@@ -291,7 +291,7 @@ impl<'s> IbdPipeline<'s> {
     }
 
     /// Commits all staged blocks.
-    pub fn commit_all(&mut self, engine: &mut Engine, now: u64) -> Result<(), StorageError> {
+    pub(crate) fn commit_all(&mut self, engine: &mut Engine, now: u64) -> Result<(), StorageError> {
         while !self.is_empty() {
             self.advance(engine, now)?;
         }

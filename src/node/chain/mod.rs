@@ -52,19 +52,20 @@ pub(crate) mod testing;
 mod tests;
 
 pub use block_index::BlockIndex;
-pub use block_index::{ChainTip, HeaderInfo, TipStatus};
+pub(crate) use block_index::{ChainTip, HeaderInfo, TipStatus};
 pub use clock::{Clock, SettableClock, system_clock};
-pub use engine::{BlockAccepted, HeadersAccepted};
+pub use engine::BlockAccepted;
 pub use error::{ChainError, SubmitError};
-pub use handle::{ChainHandle, PendingBlockResult};
+pub use handle::ChainHandle;
+pub(crate) use handle::PendingBlockResult;
 pub(crate) use hints::HintSource;
 pub use prepared::PreparedBlock;
-pub use proposal::ProposalError;
-pub use reader::{AllCoins, ChainReader, TxLocation};
-pub use reindex::{Outcome, Progress, ReindexError, Reindexed, reindex};
-pub use signature_cache::SignatureCache;
-pub use verify::{
-    Audit, ColumnAudit, ColumnDigest, Inspection, Revalidation, inspect, stored_spec,
-};
+pub(crate) use proposal::ProposalError;
+pub use reader::ChainReader;
+pub use reindex::{Outcome, ReindexError, reindex};
+pub(crate) use reindex::{Progress, Reindexed};
+pub(crate) use signature_cache::SignatureCache;
+pub use verify::{Audit, inspect};
+pub(crate) use verify::{Revalidation, stored_spec};
 pub use view::Tip;
 pub use writer::{ChainOptions, ChainWriter, open};

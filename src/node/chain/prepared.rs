@@ -89,7 +89,7 @@ impl PreparedBlock {
     /// Allows the chain to skip the fsync for this block. Use it when another block follows
     /// immediately: the last block's fsync covers the earlier ones.
     #[must_use]
-    pub fn defer_sync(self) -> Self {
+    pub(crate) fn defer_sync(self) -> Self {
         Self {
             fsync: Fsync::Deferred,
             ..self

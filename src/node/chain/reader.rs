@@ -44,7 +44,8 @@ pub struct TxLocation {
 }
 
 /// An iterator over the UTXO set, ordered by outpoint.
-pub type AllCoins<'a> = Box<dyn Iterator<Item = Result<(OutPoint, Coin), StorageError>> + 'a>;
+pub(crate) type AllCoins<'a> =
+    Box<dyn Iterator<Item = Result<(OutPoint, Coin), StorageError>> + 'a>;
 
 /// A cloneable, read-only view of the chain.
 #[derive(Clone)]
@@ -103,13 +104,14 @@ impl ChainReader {
 
     /// Number of tip updates since startup. If it is equal before and after a series of queries,
     /// they all saw the same chain.
-    pub fn tip_change_count(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn tip_change_count(&self) -> u64 {
         self.shared.block_index().change_counts().0
     }
 
     /// Number of tip updates since startup that disconnected blocks. If it is equal before and
     /// after a series of queries, the chain only grew in between.
-    pub fn rollback_count(&self) -> u64 {
+    pub(crate) fn rollback_count(&self) -> u64 {
         self.shared.block_index().change_counts().1
     }
 
@@ -208,12 +210,12 @@ impl ChainReader {
     }
 
     /// The ancestor of a known header at `height`, or `None` if `height` is above the header.
-    pub fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
+    pub(crate) fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
         self.shared.block_index().ancestor(hash, height)
     }
 
     /// Median time past of the active chain's block at `height`, or 0 above the tip.
-    pub fn median_time_at(&self, height: u32) -> u32 {
+    pub(crate) fn median_time_at(&self, height: u32) -> u32 {
         let block_index = self.shared.block_index();
         self.active_at(&block_index, height)
             .map_or(0, |hash| block_index.median_time_past(&hash))
@@ -221,7 +223,7 @@ impl ChainReader {
 
     /// Cumulative transaction count of the active chain up to and including `height`, or 0 above
     /// the tip.
-    pub fn transactions_up_to(&self, height: u32) -> u64 {
+    pub(crate) fn transactions_up_to(&self, height: u32) -> u64 {
         let block_index = self.shared.block_index();
         self.active_at(&block_index, height)
             .map_or(0, |hash| block_index.transactions_up_to(&hash))
@@ -237,18 +239,18 @@ impl ChainReader {
     }
 
     /// All chain tips, highest first (`getchaintips`).
-    pub fn tips(&self) -> Vec<ChainTip> {
+    pub(crate) fn tips(&self) -> Vec<ChainTip> {
         self.tips_from(0)
     }
 
     /// Like [`Self::tips`], but skips side branches that end below height `lowest` at no cost.
-    pub fn tips_from(&self, lowest: u32) -> Vec<ChainTip> {
+    pub(crate) fn tips_from(&self, lowest: u32) -> Vec<ChainTip> {
         self.shared.block_index().tips(lowest)
     }
 
     /// A block locator for the active chain: hashes from the tip back to the genesis block,
     /// consecutive at first and then in doubling steps. A peer uses it to find the fork point.
-    pub fn locator(&self) -> Vec<BlockHash> {
+    pub(crate) fn locator(&self) -> Vec<BlockHash> {
         let block_index = self.shared.block_index();
         let mut locator = Vec::new();
         let mut height = block_index.tip().1.height;
@@ -362,7 +364,11 @@ impl ChainReader {
     }
 
     /// Up to `max` blocks with missing bodies on the chain that ends at `hash`, lowest first.
-    pub fn missing_blocks_towards(&self, hash: &BlockHash, max: usize) -> Vec<(u32, BlockHash)> {
+    pub(crate) fn missing_blocks_towards(
+        &self,
+        hash: &BlockHash,
+        max: usize,
+    ) -> Vec<(u32, BlockHash)> {
         self.shared.block_index().missing_bodies_towards(hash, max)
     }
 
@@ -371,7 +377,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// The error that [`submit_headers`](super::ChainHandle::submit_headers) would return.
-    pub fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
+    pub(crate) fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
         self.shared.check_header(header, now)
     }
 
@@ -443,7 +449,8 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn address_history(
+    #[cfg(test)]
+    pub(crate) fn address_history(
         &self,
         hash: &PubkeyHash,
         from: u32,
@@ -451,7 +458,7 @@ impl ChainReader {
         self.chainstate().history_since(hash, from, usize::MAX)
     }
 
-    /// Like [`Self::address_history`], in constant memory.
+    /// Reads the confirmed transactions of an address from height `from` on, in constant memory.
     pub(crate) fn each_history_since(
         &self,
         hash: &PubkeyHash,
@@ -466,7 +473,7 @@ impl ChainReader {
     }
 
     /// Like [`Self::address_coins`], in constant memory.
-    pub fn each_address_coin(
+    pub(crate) fn each_address_coin(
         &self,
         hash: &PubkeyHash,
     ) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
@@ -477,7 +484,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn has_history(&self, hash: &PubkeyHash) -> Result<bool, StorageError> {
+    pub(crate) fn has_history(&self, hash: &PubkeyHash) -> Result<bool, StorageError> {
         Ok(!self.chainstate().history_since(hash, 0, 1)?.is_empty())
     }
 
@@ -486,7 +493,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn history_before(
+    pub(crate) fn history_before(
         &self,
         hash: &PubkeyHash,
         before: Option<(u32, u32)>,
@@ -499,7 +506,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
+    pub(crate) fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
         self.chainstate().history_len(hash)
     }
 
@@ -508,7 +515,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn address_sum(&self, hash: &PubkeyHash) -> Result<(usize, u128), StorageError> {
+    pub(crate) fn address_sum(&self, hash: &PubkeyHash) -> Result<(usize, u128), StorageError> {
         let mut coins = self.chainstate().each_address_coin(hash);
         coins.try_fold((0, 0), |(count, sum), coin| {
             let (_, coin) = coin?;
@@ -590,7 +597,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn all_coins(&self) -> Result<(CoinStats, AllCoins<'_>), StorageError> {
+    pub(crate) fn all_coins(&self) -> Result<(CoinStats, AllCoins<'_>), StorageError> {
         let snapshot = self.chainstate().snapshot();
         let stats = snapshot.coin_stats()?.unwrap_or(CoinStats::EMPTY);
         Ok((stats, Box::new(self.store().coins_of(snapshot))))
@@ -606,7 +613,7 @@ impl ChainReader {
     }
 
     /// Bytes used by RocksDB's memtables and block cache. Does not touch the disk.
-    pub fn database_memory(&self) -> u64 {
+    pub(crate) fn database_memory(&self) -> u64 {
         self.store().memory()
     }
 

@@ -85,7 +85,7 @@ pub(super) struct ScriptPool {
 
 impl ScriptPool {
     /// Spawns one thread per core.
-    pub fn start() -> std::io::Result<Self> {
+    pub(super) fn start() -> std::io::Result<Self> {
         Self::with_threads(thread::available_parallelism().map_or(1, usize::from))
     }
 
@@ -115,7 +115,7 @@ impl ScriptPool {
 
     /// Queues the script checks of `block`, each paired with its transaction's index, in block
     /// order. Returns `None` if the block spends nothing.
-    pub fn verify(
+    pub(super) fn verify(
         &self,
         block: &CheckedBlock,
         checks: Vec<(usize, ScriptChecks<'_>)>,
@@ -142,7 +142,7 @@ impl ScriptPool {
     }
 
     /// Starts the checks that are waiting for later blocks to fill their batch.
-    pub fn flush(&self) {
+    pub(super) fn flush(&self) {
         self.jobs.update(ScriptQueue::flush);
     }
 }
@@ -332,7 +332,7 @@ impl PendingScripts {
     ///
     /// # Panics
     /// Rethrows the panic of a worker thread.
-    pub fn wait(&self) -> Result<(), RuleError> {
+    pub(super) fn wait(&self) -> Result<(), RuleError> {
         if !self.is_done() {
             self.jobs.update(|queue| queue.release(&self.job));
         }
@@ -355,7 +355,7 @@ impl PendingScripts {
     /// The block's verified hints, concatenated for storage, or `None` if no input has one. The
     /// hints of transactions that needed no verification come from `cache`. [`Self::wait`] must
     /// have succeeded.
-    pub fn hints(&self, cache: &SignatureCache) -> Option<Vec<u8>> {
+    pub(crate) fn hints(&self, cache: &SignatureCache) -> Option<Vec<u8>> {
         let (job, progress) = (&self.job, self.job.lock());
         let transactions = &job.block.block().transactions;
         let mut hints = Vec::with_capacity(hint_count(transactions));
@@ -375,11 +375,11 @@ impl PendingScripts {
 
     /// Adds the verified transactions and their hints to `cache`, for the mempool and for other
     /// branches after a reorg. [`Self::wait`] must have succeeded.
-    pub fn add_to_cache(&self, cache: &SignatureCache) {
+    pub(crate) fn add_to_cache(&self, cache: &SignatureCache) {
         let progress = self.job.lock();
         for check in &self.job.checks {
             let txid = self.job.block.txids()[check.index];
-            cache.insert_with_hints(txid, check.hints(&progress));
+            cache.insert(txid, check.hints(&progress));
         }
     }
 

@@ -33,7 +33,7 @@ impl<J> Unit<J> {
     }
 
     /// Whether the unit has hints that are still worth trying.
-    pub fn is_hinted(&self) -> bool {
+    pub(crate) fn is_hinted(&self) -> bool {
         self.source.as_ref().is_some_and(|it| !it.has_failed())
     }
 
@@ -74,7 +74,7 @@ pub(super) struct ScriptQueue<J> {
 }
 
 impl<J> ScriptQueue<J> {
-    pub const fn new(threads: usize) -> Self {
+    pub(super) const fn new(threads: usize) -> Self {
         Self {
             threads,
             ready: VecDeque::new(),
@@ -83,7 +83,7 @@ impl<J> ScriptQueue<J> {
     }
 
     /// Adds a job's inputs, divided among all threads at once.
-    pub fn push_now(&mut self, job: &Arc<J>, inputs: usize, source: Option<&HintSource>) {
+    pub(crate) fn push_now(&mut self, job: &Arc<J>, inputs: usize, source: Option<&HintSource>) {
         self.share(Unit {
             source: source.cloned(),
             parts: vec![(Arc::clone(job), 0..inputs)],
@@ -91,7 +91,12 @@ impl<J> ScriptQueue<J> {
     }
 
     /// Adds a job's inputs to those held back for `source`, and releases the units that fill up.
-    pub fn push_batched(&mut self, job: &Arc<J>, inputs: usize, source: Option<&HintSource>) {
+    pub(crate) fn push_batched(
+        &mut self,
+        job: &Arc<J>,
+        inputs: usize,
+        source: Option<&HintSource>,
+    ) {
         let held = self.take_filling(|unit| unit.has_source(source));
         let mut unit = held.unwrap_or_else(|| Unit::empty(source.cloned()));
         unit.parts.push((Arc::clone(job), 0..inputs));
@@ -104,7 +109,7 @@ impl<J> ScriptQueue<J> {
     }
 
     /// Releases the unit that holds back inputs of `job`, if any, divided among all threads.
-    pub fn release(&mut self, job: &Arc<J>) {
+    pub(crate) fn release(&mut self, job: &Arc<J>) {
         let has_job = |unit: &Unit<J>| unit.parts.iter().any(|(it, _)| Arc::ptr_eq(it, job));
         if let Some(unit) = self.take_filling(has_job) {
             self.share(unit);
@@ -112,12 +117,12 @@ impl<J> ScriptQueue<J> {
     }
 
     /// Releases all units that are held back. Nobody waits for them yet, so they stay undivided.
-    pub fn flush(&mut self) {
+    pub(super) fn flush(&mut self) {
         self.ready.extend(self.filling.drain(..));
     }
 
     /// Drops the unclaimed inputs of `job`.
-    pub fn cancel(&mut self, job: &Arc<J>) {
+    pub(crate) fn cancel(&mut self, job: &Arc<J>) {
         let keep = |unit: &mut Unit<J>| {
             unit.parts.retain(|(it, _)| !Arc::ptr_eq(it, job));
             !unit.parts.is_empty()
@@ -126,12 +131,12 @@ impl<J> ScriptQueue<J> {
         self.filling.retain_mut(keep);
     }
 
-    pub fn has_ready(&self) -> bool {
+    pub(crate) fn has_ready(&self) -> bool {
         !self.ready.is_empty()
     }
 
     /// Claims the oldest released unit.
-    pub fn pop(&mut self) -> Option<Unit<J>> {
+    pub(super) fn pop(&mut self) -> Option<Unit<J>> {
         self.ready.pop_front()
     }
 

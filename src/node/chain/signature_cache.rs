@@ -23,7 +23,7 @@ const SMALL_GENERATION_BYTES: usize = 128 << 10;
 /// The txids of transactions with verified scripts. A txid commits to the input scripts and the
 /// spent outputs, so it suffices as the key.
 #[derive(Debug, Default)]
-pub struct SignatureCache {
+pub(crate) struct SignatureCache {
     verified: Mutex<Generations>,
 }
 
@@ -55,21 +55,8 @@ impl Generations {
 
 impl SignatureCache {
     /// Whether the scripts of this transaction were verified.
-    pub fn contains(&self, txid: &Txid) -> bool {
+    pub(crate) fn contains(&self, txid: &Txid) -> bool {
         self.lock().get(txid).is_some()
-    }
-
-    /// Records that the scripts of this transaction were verified.
-    pub fn insert(&self, txid: Txid) {
-        self.insert_with_hints(txid, &[]);
-    }
-
-    /// Records several verified transactions.
-    pub fn extend(&self, txids: impl Iterator<Item = Txid>) {
-        let mut verified = self.lock();
-        for txid in txids {
-            verified.insert(txid, &[]);
-        }
     }
 
     /// Verifies the scripts of those transactions that are not cached, all in one batch on this
@@ -93,13 +80,13 @@ impl SignatureCache {
         });
         let outcome = verify_input_ranges(&ranges.collect::<Vec<_>>());
         for ((at, txid, ..), result) in unknown.iter().zip(outcome.results) {
-            results[*at] = result.map(|hints| self.insert_with_hints(*txid, &hints));
+            results[*at] = result.map(|hints| self.insert(*txid, &hints));
         }
         results
     }
 
     /// Records a verified transaction with the verified hints of its inputs.
-    pub(super) fn insert_with_hints(&self, txid: Txid, hints: &[Hint]) {
+    pub(super) fn insert(&self, txid: Txid, hints: &[Hint]) {
         self.lock().insert(txid, hints);
     }
 
@@ -126,7 +113,7 @@ mod tests {
             let hints = |number| vec![Hint::from_bytes(txid(number).to_bytes()); inputs];
             let generation = GENERATION_BYTES.div_ceil(ENTRY_BYTES + inputs * Hint::LEN);
             for number in 0..10 * generation {
-                cache.insert_with_hints(txid(number), &hints(number));
+                cache.insert(txid(number), &hints(number));
                 for recent in number.saturating_sub(generation - 1)..=number {
                     assert!(cache.contains(&txid(recent)));
                     let mut found = Vec::new();

@@ -25,50 +25,50 @@ use crate::storage::{BodyState, HeaderRecord, Store};
 pub(super) struct SharedState {
     pub spec: Arc<ChainSpec>,
     pub store: Arc<Store>,
-    pub block_index: RwLock<BlockIndex>,
+    pub(crate) block_index: RwLock<BlockIndex>,
     /// The tip, except that it stays behind while a large reorg passes through worse chains.
     pub view: Mutex<Arc<View>>,
     pub events: EventLog,
     pub signatures: Arc<SignatureCache>,
     pub scripts: ScriptPool,
     /// Set at shutdown: multi-block tip changes are then neither started nor continued.
-    pub is_shutting_down: AtomicBool,
+    pub(crate) is_shutting_down: AtomicBool,
     /// See [`ChainReader::manual_validity_changes`](super::ChainReader::manual_validity_changes).
-    pub manual_validity_changes: AtomicU64,
+    pub(crate) manual_validity_changes: AtomicU64,
     /// Counts the commits that have stored a block without connecting it.
-    pub side_commits: AtomicU64,
+    pub(crate) side_commits: AtomicU64,
     /// See [`ChainHandle::new_block`](super::ChainHandle::new_block).
-    pub new_block: watch::Sender<Option<Arc<CheckedBlock>>>,
+    pub(crate) new_block: watch::Sender<Option<Arc<CheckedBlock>>>,
 }
 
 impl SharedState {
     /// Readers must hold this lock only for lookups, never while waiting or reading a block.
-    pub fn block_index(&self) -> RwLockReadGuard<'_, BlockIndex> {
+    pub(crate) fn block_index(&self) -> RwLockReadGuard<'_, BlockIndex> {
         self.block_index
             .read()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn block_index_mut(&self) -> RwLockWriteGuard<'_, BlockIndex> {
+    pub(crate) fn block_index_mut(&self) -> RwLockWriteGuard<'_, BlockIndex> {
         self.block_index
             .write()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn view(&self) -> Arc<View> {
+    pub(super) fn view(&self) -> Arc<View> {
         Arc::clone(&lock(&self.view))
     }
 
     /// Moves the view to the tip. Call it with the write lock that has moved the tip, so that
     /// a reader of either one also finds the other.
-    pub fn publish_view(&self, block_index: &BlockIndex) {
+    pub(crate) fn publish_view(&self, block_index: &BlockIndex) {
         let new = View::new(&self.store, block_index);
         // Releasing a snapshot takes RocksDB's mutex, for which readers must not wait.
         let _old = std::mem::replace(&mut *lock(&self.view), new);
     }
 
     /// Validates a header without storing it, to decide whether its block may be relayed.
-    pub fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
+    pub(crate) fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
         let hash = header.hash();
         let block_index = self.block_index();
         if block_index.get(&hash).is_some() {
@@ -78,7 +78,7 @@ impl SharedState {
             .map(|_| ())
     }
 
-    pub fn validate_header(
+    pub(crate) fn validate_header(
         &self,
         block_index: &BlockIndex,
         header: &BlockHeader,
@@ -105,7 +105,7 @@ impl SharedState {
 
     /// Offers a block for announcement if it extends the tip, and passes all checks that do not need
     /// the UTXO set (Bitcoin Core's `NewPoWValidBlock`). As in Core, a parent has one such child.
-    pub fn offer_new_block(&self, block: &mut PreparedBlock, now: u64) {
+    pub(crate) fn offer_new_block(&self, block: &mut PreparedBlock, now: u64) {
         let header = block.block().header;
         // The first check hashes the block, and so must not hold the lock of the block index.
         let is_candidate = !block.is_sync_deferred()
@@ -125,7 +125,7 @@ impl SharedState {
     }
 
     /// Runs the block checks that do not need the UTXO set. The header must be validated already.
-    pub fn check_body(
+    pub(crate) fn check_body(
         &self,
         block_index: &BlockIndex,
         block: &mut PreparedBlock,

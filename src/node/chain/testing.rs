@@ -30,7 +30,7 @@ pub(crate) struct TestChain {
 
 impl TestChain {
     /// Regtest with a coinbase maturity of 1.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::with_spec(ChainSpec {
             name: "unit".into(),
             coinbase_maturity: 1,
@@ -38,7 +38,7 @@ impl TestChain {
         })
     }
 
-    pub fn with_spec(spec: ChainSpec) -> Self {
+    pub(crate) fn with_spec(spec: ChainSpec) -> Self {
         let dir = TempDir::new().unwrap();
         let clock = Arc::new(AtomicU64::new(START));
         let mut chain = Self {
@@ -69,7 +69,7 @@ impl TestChain {
     }
 
     /// Returns the storage error that terminated the chain thread.
-    pub fn failure(mut self) -> String {
+    pub(crate) fn failure(mut self) -> String {
         let (handle, writer) = self.running.take().unwrap();
         handle.stop_blocking();
         drop(handle);
@@ -77,38 +77,38 @@ impl TestChain {
     }
 
     /// Restarts the chain with fsync enabled, as in production.
-    pub fn syncing(mut self) -> Self {
+    pub(crate) fn syncing(mut self) -> Self {
         self.sync_writes = true;
         self.restart();
         self
     }
 
     /// Stops and reopens the chain. All clones of the old handle must have been dropped.
-    pub fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.stop();
         self.start();
     }
 
-    pub fn handle(&self) -> &ChainHandle {
+    pub(crate) fn handle(&self) -> &ChainHandle {
         &self.running.as_ref().unwrap().0
     }
 
     /// The chain's mock clock, for components that must share its time.
-    pub fn as_clock(&self) -> Clock {
+    pub(crate) fn as_clock(&self) -> Clock {
         let clock = Arc::clone(&self.clock);
         Arc::new(move || clock.load(Ordering::Relaxed))
     }
 
-    pub fn reader(&self) -> &ChainReader {
+    pub(crate) fn reader(&self) -> &ChainReader {
         self.handle().reader()
     }
 
-    pub fn submit(&self, block: &Block) -> Result<BlockAccepted, SubmitError> {
+    pub(crate) fn submit(&self, block: &Block) -> Result<BlockAccepted, SubmitError> {
         self.handle().submit_block_blocking(block.clone())
     }
 
     /// Mines `count` empty blocks on the tip.
-    pub fn extend(&self, count: u32) -> Vec<Block> {
+    pub(crate) fn extend(&self, count: u32) -> Vec<Block> {
         (0..count)
             .map(|_| {
                 let block = self.block_on(self.reader().tip().hash, Vec::new(), 0);
@@ -120,12 +120,17 @@ impl TestChain {
 
     /// Builds a block on the known header `parent` that pays the subsidy to [`key`]`(1)`. `salt`
     /// makes otherwise identical blocks differ.
-    pub fn block_on(&self, parent: BlockHash, transactions: Vec<Transaction>, salt: u32) -> Block {
+    pub(crate) fn block_on(
+        &self,
+        parent: BlockHash,
+        transactions: Vec<Transaction>,
+        salt: u32,
+    ) -> Block {
         self.block_with(parent, transactions, salt, |_| {})
     }
 
     /// Like [`Self::block_on`], but applies `change` before computing the merkle root and nonce.
-    pub fn block_with(
+    pub(crate) fn block_with(
         &self,
         parent: BlockHash,
         transactions: Vec<Transaction>,

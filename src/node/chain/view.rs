@@ -46,7 +46,7 @@ pub(super) struct View {
 
 impl View {
     /// Takes a snapshot. Only the chain thread knows when the database and the block index agree.
-    pub fn new(store: &Store, block_index: &BlockIndex) -> Arc<Self> {
+    pub(super) fn new(store: &Store, block_index: &BlockIndex) -> Arc<Self> {
         Arc::new(Self {
             snapshot: store.snapshot(),
             tip: Tip::of(block_index),
@@ -55,11 +55,11 @@ impl View {
     }
 
     /// Whether the active chain has only grown since this view.
-    pub const fn is_prefix_of(&self, block_index: &BlockIndex) -> bool {
+    pub(crate) const fn is_prefix_of(&self, block_index: &BlockIndex) -> bool {
         self.rollbacks == block_index.change_counts().1
     }
 
-    pub fn hash_at(
+    pub(super) fn hash_at(
         &self,
         store: &Arc<Store>,
         block_index: &BlockIndex,

@@ -205,7 +205,7 @@ pub struct Lagged {
 
 /// The event log. Clones share the same log.
 #[derive(Clone)]
-pub struct EventLog {
+pub(crate) struct EventLog {
     ring: Arc<Mutex<Ring>>,
     /// Sequence number of the next event, used to wake subscribers.
     next: watch::Sender<u64>,
@@ -229,7 +229,7 @@ impl EventLog {
     }
 
     /// Appends an event and wakes the subscribers.
-    pub fn publish(&self, event: Event) {
+    pub(crate) fn publish(&self, event: Event) {
         let is_new_tip = matches!(event, Event::Chain(ChainEvent::TipChanged { .. }));
         self.append(|ring| ring.push(event));
         if is_new_tip {
@@ -273,7 +273,11 @@ impl EventLog {
     ///
     /// `own` is the publisher's own reader. If it is up to date, it skips the new events, so that a
     /// large batch does not make the publisher lag behind its own events.
-    pub fn publish_all(&self, events: impl IntoIterator<Item = Event>, own: &mut EventReader) {
+    pub(crate) fn publish_all(
+        &self,
+        events: impl IntoIterator<Item = Event>,
+        own: &mut EventReader,
+    ) {
         self.append(|ring| {
             let has_read_all = own.position() == ring.next;
             for event in events {
@@ -286,12 +290,12 @@ impl EventLog {
     }
 
     /// Subscribes to all future events.
-    pub fn subscribe(&self) -> EventReader {
+    pub(crate) fn subscribe(&self) -> EventReader {
         self.subscribe_from(u64::MAX)
     }
 
     /// Subscribes from sequence number `from`, or from the next event if `from` is in the future.
-    pub fn subscribe_from(&self, from: u64) -> EventReader {
+    pub(crate) fn subscribe_from(&self, from: u64) -> EventReader {
         EventReader {
             next: self.ring().add_cursor(from),
             wake: self.next.subscribe(),
@@ -300,7 +304,7 @@ impl EventLog {
     }
 
     /// The sequence number of the next event.
-    pub fn next_number(&self) -> u64 {
+    pub(crate) fn next_number(&self) -> u64 {
         self.ring().next
     }
 }
@@ -328,7 +332,7 @@ impl EventReader {
     }
 
     /// Returns the next event, if it has been published.
-    pub fn try_next(&mut self) -> Option<Result<Published, Lagged>> {
+    pub(crate) fn try_next(&mut self) -> Option<Result<Published, Lagged>> {
         self.log.ring().read(&self.next)
     }
 

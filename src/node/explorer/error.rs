@@ -13,7 +13,7 @@ use crate::storage::StorageError;
 /// An HTTP error status and a message for the client. The response is plain text, and carries the
 /// error as an extension so that pages can render it as HTML.
 #[derive(Debug, Clone)]
-pub struct RequestError {
+pub(crate) struct RequestError {
     pub(super) status: StatusCode,
     pub(super) message: String,
 }

@@ -43,5 +43,4 @@ mod tests;
 pub(crate) use access::{BroadcastPolicy, CorsOrigin};
 pub use events::{StreamEvent, StreamRecord};
 pub(crate) use server::{application, limits};
-pub(crate) use site::Config;
-pub use site::ExplorerContext;
+pub(crate) use site::{Config, ExplorerContext};

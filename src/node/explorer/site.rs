@@ -44,7 +44,7 @@ pub(crate) struct Config {
 
 /// Handles to the node's components, from which the explorer reads.
 #[derive(Clone)]
-pub struct ExplorerContext {
+pub(crate) struct ExplorerContext {
     /// The chain and the event stream.
     pub chain: ChainHandle,
     /// The mempool.
@@ -60,7 +60,7 @@ pub struct ExplorerContext {
 }
 
 /// State shared by all request handlers.
-pub struct Site {
+pub(super) struct Site {
     pub(super) context: ExplorerContext,
     pub(super) config: Config,
     pub(super) index: Arc<Index>,

@@ -22,9 +22,11 @@ pub(crate) mod testing;
 
 pub use asset::asset;
 pub use client::get;
-pub use host_policy::{HostPolicy, HostRejection};
+pub use host_policy::HostPolicy;
 pub use locality::is_local;
-pub use permits::{Permit, PermitPool};
+pub(crate) use permits::Permit;
+pub use permits::PermitPool;
+pub(crate) use serve::reject_connection;
 pub use serve::serve_browsers;
-pub use serve::{HEADER_BYTES, Limits, reject_connection, serve};
+pub use serve::{Limits, serve};
 pub(crate) use server::Server;

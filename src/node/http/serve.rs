@@ -33,7 +33,7 @@ use super::idle::{BusyBody, Connection, IdleList};
 
 /// Maximum size of the request line and headers, in bytes (Bitcoin Core's `MAX_HEADERS_SIZE`).
 /// Larger requests get status 431.
-pub const HEADER_BYTES: usize = 8192;
+pub(crate) const HEADER_BYTES: usize = 8192;
 /// The same limit for servers that browsers use. Cookies ignore ports, so a browser also sends those
 /// of every other application on the same host.
 const BROWSER_HEADER_BYTES: usize = 64 << 10;
@@ -148,7 +148,7 @@ async fn accept(
 ///
 /// The write bypasses tokio, which does not write to a new socket until its reactor has reported
 /// the socket as writable.
-pub fn reject_connection(stream: TcpStream, response: &[u8]) {
+pub(crate) fn reject_connection(stream: TcpStream, response: &[u8]) {
     // The response fits in the empty send buffer, so the write does not block.
     let _ = stream
         .into_std()

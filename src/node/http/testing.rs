@@ -52,7 +52,7 @@ pub(crate) fn allow_many_connections() {
 }
 
 /// Sends a `GET` request for `path`.
-pub fn get(address: SocketAddr, path: &str) -> Response {
+pub(crate) fn get(address: SocketAddr, path: &str) -> Response {
     exchange(
         address,
         format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes(),

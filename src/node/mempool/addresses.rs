@@ -19,7 +19,7 @@ pub struct AddressDelta {
 
 impl AddressDelta {
     /// Maximum length of `txids`. An attacker could send thousands of transactions to one address.
-    pub const MAX_TXIDS: usize = 100;
+    pub(crate) const MAX_TXIDS: usize = 100;
 }
 
 /// Maps each address to the mempool transactions that pay it or spend its coins.

@@ -31,7 +31,7 @@ pub struct ChainView<'a> {
     /// Hash of the tip.
     pub tip: BlockHash,
     /// Height of the tip.
-    pub tip_height: u32,
+    pub(crate) tip_height: u32,
     /// Median time past of the tip, in Unix seconds.
     pub median_time_past: u32,
     /// Returns the median time past of the active chain's block at a height.

@@ -22,7 +22,7 @@ const OUTPUT_OVERHEAD: u64 = 150;
 
 /// A transaction to submit, with an optional fee limit.
 #[derive(Debug, Clone)]
-pub struct TxSubmission {
+pub(crate) struct TxSubmission {
     /// The transaction.
     pub tx: Arc<Transaction>,
     /// Reject the transaction if its fee rate exceeds this many sat/kvB (`maxfeerate`).
@@ -31,7 +31,7 @@ pub struct TxSubmission {
 
 impl TxSubmission {
     /// Creates a submission without a fee limit.
-    pub const fn new(tx: Arc<Transaction>) -> Self {
+    pub(crate) const fn new(tx: Arc<Transaction>) -> Self {
         Self {
             tx,
             max_fee_rate: None,
@@ -54,7 +54,7 @@ pub struct Package {
 
 impl Package {
     /// Returns the fee rate of the whole set.
-    pub fn rate(&self) -> FeeRate {
+    pub(crate) fn rate(&self) -> FeeRate {
         FeeRate::new(self.fee, self.size)
     }
 
@@ -134,7 +134,7 @@ impl Candidate {
     }
 
     /// Returns the script checks that must pass before insertion. They can run on any thread.
-    pub fn script_checks(&self) -> ScriptChecks<'_> {
+    pub(crate) fn script_checks(&self) -> ScriptChecks<'_> {
         ScriptChecks::new(&self.tx, &self.spent)
     }
 

@@ -51,24 +51,29 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use addresses::AddressDelta;
-pub use admission::ChainView;
-pub use block_assembly::{TemplateTransactions, TemplateTx};
+pub(crate) use addresses::AddressDelta;
+pub(crate) use block_assembly::{TemplateTransactions, TemplateTx};
 pub(crate) use difference::Summary;
-pub use entry::{Candidate, EntryInfo, Package, TxSubmission};
-pub use error::{MempoolError, RejectClass, RejectError};
-pub use fee_estimator::{FeeEstimate, MAX_TARGET};
-pub use orphanage::{OrphanInfo, PeerName};
-pub use pagination::{Cursor, Page};
+pub(crate) use entry::{EntryInfo, Package, TxSubmission};
+pub use error::MempoolError;
+pub(crate) use error::{RejectClass, RejectError};
+pub(crate) use fee_estimator::MAX_TARGET;
+pub(crate) use orphanage::OrphanInfo;
+pub(crate) use pagination::Cursor;
+pub use pagination::Page;
 pub use persist::{Saved, read_saved, write_saved};
 pub use policy::Policy;
-pub use pool::{MempoolInfo, Pool};
-pub use priority::{Priority, TooManyPriorities};
-pub use rate::FeeRate;
+pub(crate) use pool::MempoolInfo;
+pub use pool::Pool;
+pub use priority::Priority;
+pub(crate) use rate::FeeRate;
 pub use service::handle::ImportOptions;
-pub use service::handle::{Accepted, MempoolHandle, PackageResult, TxSource};
-pub(crate) use service::spawn_read_only;
-pub use service::{MempoolTask, corrupt_files, spawn, spawn_with_file};
+pub(crate) use service::handle::{Accepted, PackageResult};
+pub use service::handle::{MempoolHandle, TxSource};
+pub use service::{MempoolTask, spawn};
+pub(crate) use service::{corrupt_files, spawn_read_only, spawn_with_file};
 pub(crate) use short_ids::HashedTx;
 
-pub use crate::events::{MempoolEvent, RemovalReason};
+pub(crate) use crate::events::RemovalReason;
+#[cfg(test)]
+pub(crate) use {admission::ChainView, entry::Candidate};

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use quarry_core::primitives::{Encode, Transaction, Txid};
 
 /// A peer ID in the text form that peer events use.
-pub type PeerName = Arc<str>;
+pub(crate) type PeerName = Arc<str>;
 
 /// Maximum orphans per peer (Bitcoin Core, `DEFAULT_MAX_ORPHAN_TRANSACTIONS`). Above it, the peer's
 /// oldest orphan is evicted.
@@ -50,7 +50,7 @@ struct Orphan {
 
 /// An orphan transaction and its sender.
 #[derive(Debug, Clone)]
-pub struct OrphanInfo {
+pub(crate) struct OrphanInfo {
     /// The txid.
     pub txid: Txid,
     /// The transaction.

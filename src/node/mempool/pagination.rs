@@ -18,7 +18,7 @@ pub struct Cursor(Rank);
 
 impl Cursor {
     /// Serialized length in bytes.
-    pub const LEN: usize = 32;
+    pub(crate) const LEN: usize = 32;
 
     /// Serializes the cursor. The bytes are meaningful only to this node, until it restarts.
     #[must_use]

@@ -18,7 +18,7 @@ const MAX_PRIORITIES: usize = 10_000;
 #[error(
     "{MAX_PRIORITIES} transactions already have a fee delta; clear one by applying the opposite delta"
 )]
-pub struct TooManyPriorities;
+pub(crate) struct TooManyPriorities;
 
 /// A transaction's fee delta.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -32,9 +32,9 @@ pub struct GenerateOptions {
     /// backdated so that the last block of all batches has the current time.
     pub more: u32,
     /// Maximum number of nonces to try for the whole batch (`maxtries`).
-    pub tries: u64,
+    pub(crate) tries: u64,
     /// How the timestamps relate to the clock.
-    pub dating: Dating,
+    pub(crate) dating: Dating,
 }
 
 impl GenerateOptions {
@@ -52,7 +52,7 @@ impl GenerateOptions {
 
 /// How the timestamps of a batch of blocks relate to the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Dating {
+pub(crate) enum Dating {
     /// Backdate the batch, so that its last block has the current time.
     EndNow,
     /// Date no block before the current time, as Bitcoin Core does. Tests that set a mock time rely

@@ -26,25 +26,27 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use cpu::HashRate;
 pub use cpu::{
-    CpuShare, KernelSpeed, Latency, LatencyStats, MAX_THREADS, MinerConfig, MinerConfigError,
-    MinerError, MinerHandle, MinerStatus, MinerTask, Niceness, ThreadCount, TimeBase,
-    measure_kernels, measure_latency, spawn,
+    CpuShare, KernelSpeed, LatencyStats, MinerConfig, MinerHandle, MinerTask, Niceness,
+    ThreadCount, TimeBase, measure_kernels, measure_latency, spawn,
 };
-pub use generate::{
-    Dating, GenerateError, GenerateOptions, generate_block_blocking, generate_blocking,
-};
+pub(crate) use cpu::{HashRate, MinerConfigError, MinerStatus};
+pub(crate) use generate::Dating;
+pub use generate::{GenerateError, GenerateOptions, generate_block_blocking, generate_blocking};
 pub use genesis::mine_genesis;
-pub use quarry_core::sha256d::{Kernel, KernelError, NonceRange, NonceScanner};
+pub use quarry_core::sha256d::Kernel;
 pub use regtest::AutoMining;
 pub(crate) use regtest::{Regtest, RegtestError, ReorgChanges, faucet_payout};
+pub(crate) use stratum::WorkerInfo;
 pub use stratum::{
-    Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,
-    check_line, serve as serve_stratum,
+    Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, check_line,
+    serve as serve_stratum,
 };
-pub use template::{
-    CoinbaseReserve, Template, TemplateError, build_template, build_template_blocking,
-    build_template_with_reserve_blocking,
-};
+pub use template::Template;
+pub(crate) use template::{CoinbaseReserve, build_template_with_reserve_blocking};
 pub(crate) use template_updater::external_fee_interval;
+#[cfg(test)]
+pub(crate) use {
+    cpu::MinerError,
+    template::{TemplateError, build_template_blocking},
+};

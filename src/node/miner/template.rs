@@ -81,7 +81,7 @@ impl Template {
     ///
     /// # Errors
     /// See [`TemplateError`].
-    pub fn assemble(
+    pub(crate) fn assemble(
         spec: &ChainSpec,
         parent: ParentContext,
         transactions: Vec<TemplateTx>,
@@ -110,12 +110,12 @@ impl Template {
 
     /// Returns whether the timestamp exceeds the future time limit at `now`, which happens if the
     /// clock was set back.
-    pub fn is_ahead(&self, spec: &ChainSpec, now: u64) -> bool {
+    pub(crate) fn is_ahead(&self, spec: &ChainSpec, now: u64) -> bool {
         u64::from(self.time) > now.saturating_add(spec.max_future_drift.into())
     }
 
     /// Returns whether the timestamp is earlier than `now` or exceeds the future time limit.
-    pub fn needs_time_update(&self, spec: &ChainSpec, now: u64) -> bool {
+    pub(crate) fn needs_time_update(&self, spec: &ChainSpec, now: u64) -> bool {
         now > self.time.into() || self.is_ahead(spec, now)
     }
 
@@ -124,7 +124,7 @@ impl Template {
     ///
     /// # Errors
     /// See [`TemplateError`].
-    pub fn at_time(&self, spec: &ChainSpec, now: u64) -> Result<Self, TemplateError> {
+    pub(crate) fn at_time(&self, spec: &ChainSpec, now: u64) -> Result<Self, TemplateError> {
         let (time, bits, target) = time_and_target(spec, &self.parent, now)?;
         Ok(Self {
             time,
@@ -231,7 +231,7 @@ impl Template {
     }
 
     /// Returns the proof-of-work target.
-    pub const fn target(&self) -> &Target {
+    pub(crate) const fn target(&self) -> &Target {
         &self.target
     }
 
@@ -241,12 +241,12 @@ impl Template {
     }
 
     /// Returns the block reward: subsidy plus fees.
-    pub const fn reward(&self) -> Amount {
+    pub(crate) const fn reward(&self) -> Amount {
         self.reward
     }
 
     /// Returns the coinbase's merkle branch from the leaves up, as Stratum sends it.
-    pub fn merkle_branch(&self) -> &[[u8; 32]] {
+    pub(crate) fn merkle_branch(&self) -> &[[u8; 32]] {
         &self.branch
     }
 }
@@ -294,7 +294,7 @@ fn hash_pair(left: &[u8; 32], right: &[u8; 32]) -> [u8; 32] {
 
 /// Block space reserved for the coinbase, in bytes and sigops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CoinbaseReserve {
+pub(crate) struct CoinbaseReserve {
     bytes: u64,
     sigops: u64,
 }
@@ -303,7 +303,7 @@ impl CoinbaseReserve {
     /// Reserve for a coinbase built by external software such as a pool, which may have many
     /// outputs. Matches Bitcoin Core's `DEFAULT_BLOCK_RESERVED_WEIGHT` and its 400 sigop cost, both
     /// divided by the witness scale factor of 4.
-    pub const EXTERNAL: Self = Self {
+    pub(crate) const EXTERNAL: Self = Self {
         bytes: 2000,
         sigops: 100,
     };
@@ -347,7 +347,7 @@ impl CoinbaseReserve {
 ///
 /// # Errors
 /// See [`TemplateError`].
-pub async fn build_template(
+pub(crate) async fn build_template(
     chain: &ChainReader,
     mempool: Option<&MempoolHandle>,
     payout: PubkeyHash,
@@ -373,7 +373,7 @@ pub async fn build_template(
 ///
 /// # Errors
 /// See [`TemplateError`].
-pub fn build_template_blocking(
+pub(crate) fn build_template_blocking(
     chain: &ChainReader,
     mempool: Option<&MempoolHandle>,
     payout: PubkeyHash,
@@ -389,7 +389,7 @@ pub fn build_template_blocking(
 ///
 /// # Errors
 /// See [`TemplateError`].
-pub fn build_template_with_reserve_blocking(
+pub(crate) fn build_template_with_reserve_blocking(
     chain: &ChainReader,
     mempool: Option<&MempoolHandle>,
     payout: PubkeyHash,

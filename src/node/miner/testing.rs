@@ -9,14 +9,15 @@ use std::time::{Duration, Instant};
 use super::GenerateOptions;
 use quarry_core::consensus::{ChainSpec, GenesisPayout};
 use quarry_core::primitives::{Block, COIN, CompactTarget, OutPoint, Transaction};
+use quarry_core::sha256d::{NonceRange, NonceScanner};
 
 use crate::chain::testing::{TestChain, coinbase_coin, key_hash, pay};
 use crate::chain::{BlockAccepted, Clock};
 use crate::mempool::testing::Running;
 use crate::mempool::{MempoolHandle, TxSource};
 use crate::miner::{
-    CpuShare, MinerConfig, MinerError, MinerHandle, MinerTask, Niceness, NonceRange, NonceScanner,
-    ThreadCount, build_template_blocking, generate_blocking, spawn,
+    CpuShare, MinerConfig, MinerError, MinerHandle, MinerTask, Niceness, ThreadCount,
+    build_template_blocking, generate_blocking, spawn,
 };
 
 /// Timeout for events that must happen; generous enough that only a bug reaches it.

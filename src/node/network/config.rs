@@ -33,7 +33,7 @@ pub struct Config {
     /// with a private network.
     pub quic: bool,
     /// Maximum inbound connections, apart from those of manual and allowed peers.
-    pub inbound_slots: usize,
+    pub(crate) inbound_slots: usize,
     /// Discover peers on the LAN with mDNS.
     pub mdns: bool,
     /// Discover peers with Kademlia random walks. Useful from about 50 nodes.
@@ -56,7 +56,7 @@ pub struct Config {
     /// File with the libp2p identity key. Created with mode 0600 if missing.
     pub identity_file: PathBuf,
     /// File with known addresses and bans. Created if missing.
-    pub peers_file: PathBuf,
+    pub(crate) peers_file: PathBuf,
     /// Announce large blocks as compact blocks. If false, only the header is announced and peers
     /// download the block, which is useful for comparing the two methods.
     pub compact_blocks: bool,
@@ -66,7 +66,7 @@ pub struct Config {
     pub link_times: LinkTimes,
     /// Minimum chain work (`nMinimumChainWork`). Chains with less are neither stored nor relayed,
     /// which protects a node that has no chain yet.
-    pub minimum_work: Work,
+    pub(crate) minimum_work: Work,
     /// User agent sent to peers, such as `quarry/0.1.0`; at most 64 bytes.
     pub agent: String,
     /// The allowed peers and link shapes, which are in effect before the first connection.

@@ -182,7 +182,7 @@ impl NetworkHandle {
 
     /// Given an address, undoes [`Self::add_peer`]; given a peer ID, disconnects that peer. Returns
     /// whether the peer was found.
-    pub async fn remove_peer(&self, address_or_id: &str) -> bool {
+    pub(crate) async fn remove_peer(&self, address_or_id: &str) -> bool {
         let target = match Route::parse(address_or_id) {
             Ok(route) => RemoveTarget::Route(route),
             Err(_) => RemoveTarget::Peer(address_or_id.into()),
@@ -237,7 +237,7 @@ impl NetworkHandle {
     }
 
     /// Lifts all bans.
-    pub async fn clear_bans(&self) {
+    pub(crate) async fn clear_bans(&self) {
         self.ask(Command::ClearBans).await;
     }
 

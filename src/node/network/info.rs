@@ -27,7 +27,7 @@ pub struct PeerInfo {
     /// Latest ping round-trip time.
     pub latency_ms: Option<u64>,
     /// Minimum ping round-trip time.
-    pub least_latency_ms: Option<u64>,
+    pub(crate) least_latency_ms: Option<u64>,
     /// Bytes transferred over the peer's connections.
     pub bytes: ByteCounts,
     /// The peer's user agent, in printable ASCII.
@@ -45,13 +45,13 @@ pub struct PeerInfo {
     /// Gossip messages, requests and responses received.
     pub messages_received: u64,
     /// Requests and responses sent. Outgoing gossip is not counted per peer.
-    pub messages_sent: u64,
+    pub(crate) messages_sent: u64,
     /// The height that headers presync has reached, while it runs.
-    pub presync_height: Option<u32>,
+    pub(crate) presync_height: Option<u32>,
     /// Whether we request addresses from this peer, or it has requested ours.
-    pub exchanges_addresses: bool,
+    pub(crate) exchanges_addresses: bool,
     /// Addresses received from this peer.
-    pub addresses_received: u64,
+    pub(crate) addresses_received: u64,
 }
 
 /// The node's conditions, and the facts behind them on which its readiness depends.
@@ -91,9 +91,9 @@ pub struct NetworkMetrics {
     /// Peers in the gossipsub mesh of the `blocks` topic.
     pub mesh_blocks: usize,
     /// Peers in the gossipsub mesh of the `txs` topic.
-    pub mesh_transactions: usize,
+    pub(crate) mesh_transactions: usize,
     /// Peers disconnected since startup because they stopped delivering gossip.
-    pub silent_links: u64,
+    pub(crate) silent_links: u64,
     /// Number of active bans.
     pub bans: usize,
     /// Peers in the address book.

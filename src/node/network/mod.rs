@@ -57,15 +57,25 @@ pub use config::{Config, Installation, LinkTimes};
 pub(crate) use controls::{AllowedPeer, ControlError, Controls, LinkRule, Shape};
 pub use discovery::Invitation;
 pub use discovery::driver::spec_fetch::{FetchError, fetch_spec, fetch_spec_on_lan};
-pub use error::{AddressError, NetworkError};
+pub(crate) use error::AddressError;
+pub use error::NetworkError;
 pub use handle::NetworkHandle;
-pub use info::{AddedPeer, BanInfo, KnownPeer, NetworkMetrics, NetworkStatus, PeerInfo};
-pub(crate) use info::{Counters, Diagnosis};
+pub use info::PeerInfo;
+pub(crate) use info::{
+    AddedPeer, BanInfo, Counters, Diagnosis, KnownPeer, NetworkMetrics, NetworkStatus,
+};
 pub use sync::progress::{SyncProgress, SyncStage};
 
-pub(crate) use discovery::driver::peers_file::may_have_had_peers;
-pub use discovery::driver::peers_file::{check_peers_file, has_had_peers};
-pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};
-pub(crate) use service::canonical_peer_address;
-pub use service::{check_external_address, check_free, check_peer_address, start};
-pub use transport::{ByteCounts, NetworkKeyError, check_network_key, create_network_key};
+pub use discovery::driver::peers_file::has_had_peers;
+pub(crate) use discovery::driver::peers_file::{check_peers_file, may_have_had_peers};
+pub use peers::BanTarget;
+pub(crate) use peers::check_identity;
+pub(crate) use service::{canonical_peer_address, check_external_address, check_peer_address};
+pub use service::{check_free, start};
+pub(crate) use transport::NetworkKeyError;
+pub use transport::{check_network_key, create_network_key};
+#[cfg(test)]
+pub(crate) use {
+    peers::{BanAction, Misbehavior, Scores},
+    transport::ByteCounts,
+};

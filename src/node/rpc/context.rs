@@ -26,7 +26,7 @@ pub(crate) const MAX_LONG_POLLS: usize = 8;
 
 /// Limits the number of concurrent `getblocktemplate` long polls.
 #[derive(Debug)]
-pub struct LongPolls(Semaphore);
+pub(crate) struct LongPolls(Semaphore);
 
 impl Default for LongPolls {
     fn default() -> Self {
@@ -42,7 +42,7 @@ impl LongPolls {
 }
 
 /// Handles to the running node's services, shared by all RPC calls.
-pub struct RpcContext {
+pub(crate) struct RpcContext {
     /// The chain state.
     pub chain: ChainHandle,
     /// The mempool.
@@ -54,11 +54,11 @@ pub struct RpcContext {
     /// The P2P network. Methods that require it return -31 if it is `None`.
     pub network: Option<NetworkHandle>,
     /// Whether peers are configured, so that having no connection means the node is isolated.
-    pub expects_peers: bool,
+    pub(crate) expects_peers: bool,
     /// The loaded wallets.
     pub wallet: WalletService,
     /// Permits for `getblocktemplate` long polls.
-    pub long_polls: LongPolls,
+    pub(crate) long_polls: LongPolls,
     /// Cancelling this token shuts the node down.
     pub stop: CancellationToken,
     /// Source of Unix time, for block timestamps and wallet records.
@@ -72,7 +72,7 @@ pub struct RpcContext {
     /// The chain database directory, for `size_on_disk`.
     pub database: PathBuf,
     /// Enables or disables `debug` logging for a top-level module.
-    pub set_debug_log: fn(&'static str, bool),
+    pub(crate) set_debug_log: fn(&'static str, bool),
     /// The name that the operator has given the node.
     pub(crate) name: Option<String>,
     pub(crate) p2p: Option<SocketAddr>,
@@ -193,7 +193,7 @@ impl RpcContext {
 ///
 /// # Errors
 /// A sync pass panicked.
-pub async fn sync_wallets(
+pub(crate) async fn sync_wallets(
     context: Arc<RpcContext>,
     cancel: CancellationToken,
 ) -> Result<(), JoinError> {

@@ -113,12 +113,12 @@ impl RpcError {
     }
 
     /// Error -8: a parameter value is invalid.
-    pub fn invalid_parameter(message: impl Into<String>) -> Self {
+    pub(crate) fn invalid_parameter(message: impl Into<String>) -> Self {
         Self::new(code::INVALID_PARAMETER, message)
     }
 
     /// Error -5: the requested address, transaction or block is invalid or unknown.
-    pub fn not_found(message: impl Into<String>) -> Self {
+    pub(crate) fn not_found(message: impl Into<String>) -> Self {
         Self::new(code::INVALID_ADDRESS_OR_KEY, message)
     }
 

@@ -33,17 +33,18 @@ mod server;
 pub(crate) mod tests;
 
 pub use client::cli_params::{named_params, positional_params};
-pub use client::node_file::{NODE_FILE, NodeFile};
+pub use client::node_file::NodeFile;
 pub use client::{Client, ClientError};
-pub use context::{LongPolls, RpcContext, sync_wallets};
+pub(crate) use context::{LongPolls, RpcContext, sync_wallets};
 pub use error::{RpcError, code};
 pub use schema::openrpc::openrpc;
 pub use schema::reference::reference;
-pub use server::active_calls::ActiveCalls;
-pub use server::cookie::{COOKIE_FILE, Cookie, CookieError};
-pub use server::users::{NewUserError, RpcUser, UserError};
-pub use server::{MAX_BODY, RpcConfig};
+pub(crate) use server::active_calls::ActiveCalls;
+pub(crate) use server::cookie::{Cookie, CookieError};
+pub use server::users::RpcUser;
+pub(crate) use server::{RpcConfig, limits, router};
 
 pub(crate) use in_process::InProcess;
 pub(crate) use restart::{ClockChange, Restart};
-pub(crate) use server::{limits, router};
+#[cfg(test)]
+pub(crate) use server::MAX_BODY;

@@ -134,7 +134,7 @@ impl<'s> Batch<'s> {
     }
 
     /// Stores a header record.
-    pub fn put_header(&mut self, hash: &BlockHash, record: &HeaderRecord) {
+    pub(crate) fn put_header(&mut self, hash: &BlockHash, record: &HeaderRecord) {
         let bytes = codec::encode(&StoredHeader::from(record));
         self.put(column::HEADERS, hash.as_bytes(), &bytes);
         self.list_header(hash, record);
@@ -195,7 +195,13 @@ impl<'s> Batch<'s> {
 
     /// Adds a block to the active chain: its height index entry, undo data and transaction index
     /// entries.
-    pub fn put_active(&mut self, hash: &BlockHash, height: u32, undo: &BlockUndo, txids: &[Txid]) {
+    pub(crate) fn put_active(
+        &mut self,
+        hash: &BlockHash,
+        height: u32,
+        undo: &BlockUndo,
+        txids: &[Txid],
+    ) {
         self.put(column::HEIGHTS, &height.to_be_bytes(), hash.as_bytes());
         let key = keys::block(height, hash);
         self.put(column::UNDO, &key, &encode_undo(undo));
@@ -207,7 +213,7 @@ impl<'s> Batch<'s> {
     }
 
     /// Removes a block from the active chain: the exact inverse of [`Batch::put_active`].
-    pub fn delete_active(&mut self, hash: &BlockHash, height: u32, txids: &[Txid]) {
+    pub(crate) fn delete_active(&mut self, hash: &BlockHash, height: u32, txids: &[Txid]) {
         self.delete(column::HEIGHTS, &height.to_be_bytes());
         self.delete(column::UNDO, &keys::block(height, hash));
         for txid in txids {
@@ -216,13 +222,13 @@ impl<'s> Batch<'s> {
     }
 
     /// Adds a confirmed transaction to an address's history.
-    pub fn put_history(&mut self, hash: &PubkeyHash, height: u32, index: u32, txid: &Txid) {
+    pub(crate) fn put_history(&mut self, hash: &PubkeyHash, height: u32, index: u32, txid: &Txid) {
         let key = keys::address_history(hash, height, index);
         self.history.push((key, Some(*txid)));
     }
 
     /// The inverse of [`Batch::put_history`].
-    pub fn delete_history(&mut self, hash: &PubkeyHash, height: u32, index: u32) {
+    pub(crate) fn delete_history(&mut self, hash: &PubkeyHash, height: u32, index: u32) {
         let key = keys::address_history(hash, height, index);
         self.history.push((key, None));
     }

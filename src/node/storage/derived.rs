@@ -23,7 +23,11 @@ pub(super) struct DerivedDb {
 
 impl DerivedDb {
     /// Opens or creates a database. Fails if it was created with another `identity`.
-    pub fn open(path: &Path, options: &Options, identity: &[u8]) -> Result<Self, StorageError> {
+    pub(super) fn open(
+        path: &Path,
+        options: &Options,
+        identity: &[u8],
+    ) -> Result<Self, StorageError> {
         let descriptors = Reservation::acquire().map_err(|source| StorageError::Io {
             path: path.to_owned(),
             reason: source.to_string(),
@@ -54,17 +58,17 @@ impl DerivedDb {
     }
 
     /// Whether a read or write has found corruption.
-    pub fn is_corrupt(&self) -> bool {
+    pub(crate) fn is_corrupt(&self) -> bool {
         self.is_corrupt.load(Ordering::Relaxed)
     }
 
     /// Writes a batch atomically, without an fsync.
-    pub fn commit(&self, batch: DerivedBatch) -> Result<(), StorageError> {
+    pub(super) fn commit(&self, batch: DerivedBatch) -> Result<(), StorageError> {
         self.watched(self.db.write(batch.batch).map_err(StorageError::from))
     }
 
     /// Iterates over entries. `parse` gets the key, without its first byte, and the value.
-    pub fn entries<T, F>(
+    pub(crate) fn entries<T, F>(
         &self,
         options: ReadOptions,
         start: IteratorMode<'_>,
@@ -80,7 +84,7 @@ impl DerivedDb {
         })
     }
 
-    pub fn get<T>(
+    pub(super) fn get<T>(
         &self,
         key: &[u8],
         parse: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
@@ -118,7 +122,7 @@ impl DerivedDb {
 
     /// Writes a value without adding a checksum, for corruption tests.
     #[cfg(test)]
-    pub fn put_raw(&self, key: &[u8], entry: &[u8]) {
+    pub(crate) fn put_raw(&self, key: &[u8], entry: &[u8]) {
         self.db.put(key, entry).unwrap();
     }
 }

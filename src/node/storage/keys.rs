@@ -6,18 +6,18 @@ use quarry_core::primitives::{BlockHash, OutPoint, PubkeyHash, Txid};
 pub(super) mod column {
     use rocksdb::{ColumnFamily, DB};
 
-    pub const META: &str = "meta";
-    pub const HEADERS: &str = "headers";
-    pub const BODIES: &str = "bodies";
-    pub const UNDO: &str = "undo";
-    pub const HEIGHTS: &str = "heights";
-    pub const COINS: &str = "coins";
-    pub const ADDRESS_COINS: &str = "address_coins";
-    pub const ADDRESS_HISTORY: &str = "address_history";
-    pub const TRANSACTIONS: &str = "transactions";
+    pub(crate) const META: &str = "meta";
+    pub(crate) const HEADERS: &str = "headers";
+    pub(crate) const BODIES: &str = "bodies";
+    pub(crate) const UNDO: &str = "undo";
+    pub(crate) const HEIGHTS: &str = "heights";
+    pub(crate) const COINS: &str = "coins";
+    pub(crate) const ADDRESS_COINS: &str = "address_coins";
+    pub(crate) const ADDRESS_HISTORY: &str = "address_history";
+    pub(crate) const TRANSACTIONS: &str = "transactions";
 
     /// All column families. They are created before any data is written.
-    pub const ALL: [&str; 9] = [
+    pub(crate) const ALL: [&str; 9] = [
         META,
         HEADERS,
         BODIES,
@@ -29,7 +29,7 @@ pub(super) mod column {
         TRANSACTIONS,
     ];
 
-    pub fn handle<'db>(db: &'db DB, name: &'static str) -> &'db ColumnFamily {
+    pub(crate) fn handle<'db>(db: &'db DB, name: &'static str) -> &'db ColumnFamily {
         db.cf_handle(name)
             .expect("every column family is opened with the database")
     }
@@ -37,17 +37,17 @@ pub(super) mod column {
 
 /// Keys of the `meta` column family.
 pub(super) mod meta {
-    pub const SCHEMA: &[u8] = b"schema";
-    pub const CHAIN_ID: &[u8] = b"chain-id";
-    pub const SPEC: &[u8] = b"spec";
-    pub const COIN_STATS: &[u8] = b"coin-stats";
-    pub const ARCHIVED: &[u8] = b"archived";
-    pub const ARCHIVED_SIDES: &[u8] = b"archived-sides";
+    pub(crate) const SCHEMA: &[u8] = b"schema";
+    pub(crate) const CHAIN_ID: &[u8] = b"chain-id";
+    pub(crate) const SPEC: &[u8] = b"spec";
+    pub(crate) const COIN_STATS: &[u8] = b"coin-stats";
+    pub(crate) const ARCHIVED: &[u8] = b"archived";
+    pub(crate) const ARCHIVED_SIDES: &[u8] = b"archived-sides";
 
     /// The first byte of the keys of each list. No name starts with one of them.
-    pub const BY_HEIGHT: u8 = b'H';
-    pub const SIDE: u8 = b'B';
-    pub const SUMMARIES: u8 = b'A';
+    pub(crate) const BY_HEIGHT: u8 = b'H';
+    pub(crate) const SIDE: u8 = b'B';
+    pub(crate) const SUMMARIES: u8 = b'A';
 }
 
 /// The key of a summary, and the lowest key at `height` in the other lists of `meta`.

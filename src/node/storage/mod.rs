@@ -44,10 +44,11 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use batch::Batch;
+pub(crate) use batch::Batch;
 pub(crate) use derived::DerivedBatch;
 pub use descriptors::raise_fd_limit;
-pub use error::{StorageError, mentions_disk_failure};
+pub use error::StorageError;
+pub(crate) use error::mentions_disk_failure;
 pub(crate) use index::{
     AddressEntry, AddressTotals, HashPart, IndexBatch, IndexStore, IndexedTx, TxPosition,
 };
@@ -55,7 +56,9 @@ pub(crate) use location::{network_path, path_by_id};
 #[cfg(test)]
 pub(crate) use options::clear_block_cache;
 pub(crate) use records::{ArchivedSides, BlockSummary, BranchState, ListedHeader, SideSummary};
-pub use records::{BodyState, HeaderRecord, TransactionRecord};
-pub use store::{Difference, Durability, HistoryEntry, Identity, SCHEMA_VERSION, Scan, Store};
-pub(crate) use store::{StoredBlock, UPGRADABLE_SCHEMA, destroy};
+pub use records::{BodyState, HeaderRecord};
+pub(crate) use store::{
+    Difference, HistoryEntry, SCHEMA_VERSION, Scan, StoredBlock, UPGRADABLE_SCHEMA, destroy,
+};
+pub use store::{Durability, Store};
 pub(crate) use table::{AnyTable, Order, Table, TableDb};

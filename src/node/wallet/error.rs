@@ -13,7 +13,6 @@ use quarry_core::util::format::shell_word;
 ///
 /// Errors in building a transaction are [`PaymentError`]s.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum WalletError {
     /// The wallet file does not exist.
     #[error("no wallet at {}: create one with `quarry create-wallet` and the same --datadir", .path.display())]
@@ -200,7 +199,6 @@ pub enum WalletError {
 
 /// An error in building or signing a transaction. Nothing was changed or broadcast.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum PaymentError {
     /// The available coins do not cover the amount and the fee.
     #[error("not enough funds: {available} available, {needed} needed with the fee")]

@@ -16,9 +16,9 @@ use super::tx_store::TxRecord;
 use super::wallet::Wallet;
 
 /// Maximum length of a label in bytes, which keeps labels from filling the wallet file.
-pub const MAX_LABEL_BYTES: usize = 1_000;
+pub(crate) const MAX_LABEL_BYTES: usize = 1_000;
 /// Maximum length of a transaction comment in bytes.
-pub const MAX_COMMENT_BYTES: usize = 1_000;
+pub(crate) const MAX_COMMENT_BYTES: usize = 1_000;
 
 impl Wallet {
     /// Returns the label of an address, which need not belong to the wallet.
@@ -28,7 +28,7 @@ impl Wallet {
     }
 
     /// Returns all labels with their addresses.
-    pub fn labels(&self) -> impl Iterator<Item = (&PubkeyHash, &str)> {
+    pub(crate) fn labels(&self) -> impl Iterator<Item = (&PubkeyHash, &str)> {
         let labels = self.file.labels.iter();
         labels.map(|(hash, label)| (hash, label.as_str()))
     }
@@ -37,7 +37,11 @@ impl Wallet {
     ///
     /// # Errors
     /// [`WalletError::TextTooLong`], or an I/O error.
-    pub fn set_label(&mut self, hashes: &[PubkeyHash], label: &str) -> Result<(), WalletError> {
+    pub(crate) fn set_label(
+        &mut self,
+        hashes: &[PubkeyHash],
+        label: &str,
+    ) -> Result<(), WalletError> {
         check_label(label)?;
         self.modify(|file, _| {
             for hash in hashes {
@@ -49,38 +53,29 @@ impl Wallet {
 
     /// Returns the recorded outgoing transactions of a chain, oldest first: all that are not deeply
     /// confirmed, and any others that compaction has not yet pruned.
-    pub fn outgoing(&self, chain: &ChainId) -> impl Iterator<Item = &Outgoing> {
+    pub(crate) fn outgoing(&self, chain: &ChainId) -> impl Iterator<Item = &Outgoing> {
         let all = self.journal.sent().iter();
         all.filter(move |(of, _)| of == chain).map(|(_, sent)| sent)
     }
 
     /// Returns a recorded outgoing transaction.
     #[must_use]
-    pub fn outgoing_payment(&self, chain: &ChainId, txid: &Txid) -> Option<&Outgoing> {
+    pub(crate) fn outgoing_payment(&self, chain: &ChainId, txid: &Txid) -> Option<&Outgoing> {
         self.journal.sent().get(chain, txid)
-    }
-
-    /// Records outgoing transactions in the journal, either before broadcast or after they were
-    /// sent by other means. When the journal is compacted, `is_settled` is called on each recorded
-    /// transaction, newest first, and those for which it returns `true` are dropped.
-    ///
-    /// # Errors
-    /// [`WalletError::TextTooLong`], or an I/O error.
-    pub fn record_outgoing(
-        &mut self,
-        chain: ChainId,
-        sent: &[Outgoing],
-        is_settled: impl FnMut(&Outgoing) -> bool,
-    ) -> Result<(), WalletError> {
-        self.record_with_key(chain, sent, None, is_settled)
     }
 
     pub(crate) const fn payment_ids(&self) -> &PaymentIds {
         self.journal.ids()
     }
 
-    /// Like [`Self::record_outgoing`], with the idempotency key of one of the transactions.
-    pub(crate) fn record_with_key(
+    /// Records outgoing transactions in the journal, either before broadcast or after they were
+    /// sent by other means. When the journal is compacted, `is_settled` is called on each recorded
+    /// transaction, newest first, and those for which it returns `true` are dropped. `key` is the
+    /// idempotency key of one of the transactions.
+    ///
+    /// # Errors
+    /// [`WalletError::TextTooLong`], or an I/O error.
+    pub(crate) fn record_outgoing(
         &mut self,
         chain: ChainId,
         sent: &[Outgoing],
@@ -112,7 +107,11 @@ impl Wallet {
     ///
     /// # Errors
     /// Fails if the journal cannot be written.
-    pub fn forget_outgoing(&mut self, chain: ChainId, txid: Txid) -> Result<(), WalletError> {
+    pub(crate) fn forget_outgoing(
+        &mut self,
+        chain: ChainId,
+        txid: Txid,
+    ) -> Result<(), WalletError> {
         self.modify_journal(|journal, lock| journal.reject(lock, chain, txid))
     }
 
@@ -249,7 +248,7 @@ impl Wallet {
     }
 
     /// Returns a chain's locked coins, which automatic coin selection skips.
-    pub fn locked_coins(&self, chain: &ChainId) -> impl Iterator<Item = OutPoint> {
+    pub(crate) fn locked_coins(&self, chain: &ChainId) -> impl Iterator<Item = OutPoint> {
         let locked = self.file.locked_coins.iter();
         locked
             .filter(move |locked| locked.chain == *chain)
@@ -260,7 +259,11 @@ impl Wallet {
     ///
     /// # Errors
     /// Fails if the wallet file cannot be written.
-    pub fn lock_coins(&mut self, chain: ChainId, points: &[OutPoint]) -> Result<(), WalletError> {
+    pub(crate) fn lock_coins(
+        &mut self,
+        chain: ChainId,
+        points: &[OutPoint],
+    ) -> Result<(), WalletError> {
         self.modify(|file, _| {
             let locked = file
                 .locked_coins
@@ -283,7 +286,7 @@ impl Wallet {
     ///
     /// # Errors
     /// Fails if the wallet file cannot be written.
-    pub fn unlock_coins(
+    pub(crate) fn unlock_coins(
         &mut self,
         chain: &ChainId,
         points: Option<&[OutPoint]>,
@@ -305,7 +308,7 @@ impl Wallet {
     ///
     /// # Errors
     /// Fails if the journal cannot be written.
-    pub fn abandon(&mut self, chain: &ChainId, txids: &[Txid]) -> Result<(), WalletError> {
+    pub(crate) fn abandon(&mut self, chain: &ChainId, txids: &[Txid]) -> Result<(), WalletError> {
         self.modify_journal(|journal, lock| journal.abandon(lock, *chain, txids))
     }
 }

@@ -41,30 +41,37 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use balance::AddressCoins;
-pub use balance::{
-    BalanceContext, BalanceOverflowError, BalanceSnapshot, Balances, coinbase_confirmations,
-};
-pub use descriptor::{DerivedKey, Descriptor, DescriptorError, KeyOrigin, with_checksum};
-pub use error::{PaymentError, PhraseError, WalletError};
-pub use keychain::addresses::{AddressRanges, OwnedAddress, Source};
+pub use balance::coinbase_confirmations;
+pub(crate) use balance::{AddressCoins, BalanceContext, BalanceOverflowError, Balances};
+pub use descriptor::with_checksum;
+pub(crate) use descriptor::{DerivedKey, Descriptor, DescriptorError};
+pub(crate) use error::PaymentError;
+pub use error::WalletError;
+pub(crate) use keychain::addresses::AddressRanges;
+pub use keychain::addresses::{OwnedAddress, Source};
 pub use keychain::encryption::KdfParams;
 pub(crate) use keychain::hd::LOOKAHEAD;
 pub use keychain::hd::{Branch, GAP_LIMIT};
-pub use keychain::imports::{Import, ListedDescriptor, MAX_IMPORT_RANGE};
+pub use keychain::imports::Import;
+pub(crate) use keychain::imports::{ListedDescriptor, MAX_IMPORT_RANGE};
 pub(crate) use keychain::test_accounts::MAX_TEST_ACCOUNTS;
 pub use keychain::test_accounts::{TEST_PHRASE, test_keys};
-pub use metadata::{MAX_COMMENT_BYTES, MAX_LABEL_BYTES, check_label};
-pub use paths::{WalletNameError, meant_name, wallet_file, wallets_dir};
-pub(crate) use paths::{WalletStamp, files_of_wallet, stamp_of, wallet_name};
-pub use persist::outgoing::Outgoing;
+pub use metadata::check_label;
+pub(crate) use paths::{WalletStamp, files_of_wallet, stamp_of, wallet_name, wallets_dir};
+pub use paths::{meant_name, wallet_file};
+pub(crate) use persist::outgoing::Outgoing;
 pub(crate) use persist::payment_ids::PaymentId;
-pub use psbt::{InputState, Psbt, PsbtError, PsbtInput, PsbtKey};
-pub use spend::coin_selection::{FeeRate, MAX_TX_BYTES, WalletCoin};
-pub use spend::tx_builder::{
-    ABSURD_FEE, Payment, PreparedTransaction, SignedTransaction, prepare, sign_prepared,
-    worth_spending,
+pub(crate) use psbt::{InputState, Psbt, PsbtError, PsbtKey};
+pub(crate) use spend::coin_selection::MAX_TX_BYTES;
+pub use spend::coin_selection::{FeeRate, WalletCoin};
+pub(crate) use spend::tx_builder::{
+    ABSURD_FEE, PreparedTransaction, SignedTransaction, sign_prepared, worth_spending,
 };
-pub(crate) use tx_store::{BlockConflict, Detail, MissingAncestor, Received, Total, TxRecord};
-pub use tx_store::{ListedCoin, Payee, TxStatus, TxStore, WalletBalances, WalletTx};
+pub use spend::tx_builder::{Payment, prepare};
+pub(crate) use tx_store::{
+    BlockConflict, Detail, ListedCoin, MissingAncestor, Payee, Received, Total, TxRecord, TxStatus,
+    TxStore, WalletTx,
+};
 pub use wallet::Wallet;
+#[cfg(test)]
+pub(crate) use {error::PhraseError, tx_store::WalletBalances};

@@ -59,7 +59,7 @@ pub fn meant_name<'a>(data_dir: &Path, typed: &'a str) -> &'a str {
 
 /// Returns the directory of the named wallets.
 #[must_use]
-pub fn wallets_dir(data_dir: &Path) -> PathBuf {
+pub(crate) fn wallets_dir(data_dir: &Path) -> PathBuf {
     data_dir.join(WALLETS_DIR)
 }
 

@@ -174,7 +174,7 @@ impl Wallet {
     ///
     /// # Errors
     /// [`WalletError::AlreadyExists`], the errors of opening the backup, or an I/O error.
-    pub fn restore_file(
+    pub(crate) fn restore_file(
         path: impl AsRef<Path>,
         copy: impl AsRef<Path>,
     ) -> Result<Self, WalletError> {
@@ -246,7 +246,7 @@ impl Wallet {
     ///
     /// # Errors
     /// [`WalletError::AlreadyExists`], or an I/O error.
-    pub fn back_up(&mut self, copy: impl AsRef<Path>) -> Result<(), WalletError> {
+    pub(crate) fn back_up(&mut self, copy: impl AsRef<Path>) -> Result<(), WalletError> {
         self.refresh_journal()?;
         self.reload()?;
         WriteLock::for_backup(copy.as_ref(), |lock| {
@@ -356,7 +356,7 @@ impl Wallet {
     /// Returns the number of journal lines skipped because they are corrupt or belong to another
     /// wallet.
     #[must_use]
-    pub const fn corrupt_journal_lines(&self) -> u64 {
+    pub(crate) const fn corrupt_journal_lines(&self) -> u64 {
         self.journal.corrupt_lines()
     }
 
@@ -375,14 +375,14 @@ impl Wallet {
 
     /// Returns whether the wallet has private keys, locked or not.
     #[must_use]
-    pub const fn has_private_keys(&self) -> bool {
+    pub(crate) const fn has_private_keys(&self) -> bool {
         !self.file.watch_only
     }
 
     /// Returns how often the set of descriptors has changed since the wallet was opened. Data
     /// cached from the descriptors stays valid while this number is unchanged.
     #[must_use]
-    pub const fn key_changes(&self) -> u64 {
+    pub(crate) const fn key_changes(&self) -> u64 {
         self.key_changes
     }
 
@@ -394,13 +394,13 @@ impl Wallet {
 
     /// Returns the wallet file's format version.
     #[must_use]
-    pub const fn format_version(&self) -> u32 {
+    pub(crate) const fn format_version(&self) -> u32 {
         self.file.version()
     }
 
     /// Returns the BIP32 master key fingerprint, by which PSBT signers recognize their keys.
     #[must_use]
-    pub const fn fingerprint(&self) -> [u8; 4] {
+    pub(crate) const fn fingerprint(&self) -> [u8; 4] {
         hd::fingerprint(&self.file.id)
     }
 }

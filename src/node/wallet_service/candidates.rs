@@ -36,13 +36,13 @@ pub(crate) fn origin(
 pub(super) struct Candidates<'a> {
     pub store: &'a TxStore,
     pub address: Option<PubkeyHash>,
-    pub is_eligible: &'a dyn Fn(&ListedCoin) -> bool,
+    pub(crate) is_eligible: &'a dyn Fn(&ListedCoin) -> bool,
 }
 
 impl Candidates<'_> {
     /// Returns the largest and the safest confirmed coins, the nearest ones on each side of `target`,
     /// and all unconfirmed ones.
-    pub fn near(&self, target: Amount) -> Vec<ListedCoin> {
+    pub(crate) fn near(&self, target: Amount) -> Vec<ListedCoin> {
         let group = |start, order| self.confirmed(start, order).take(GROUP_SIZE);
         let mut coins: Vec<ListedCoin> = group(Amount::MAX, Order::Descending).collect();
         if coins.len() == GROUP_SIZE {
@@ -55,7 +55,7 @@ impl Candidates<'_> {
     }
 
     /// Returns the confirmed coins, lowest origin first.
-    pub fn safest(&self) -> impl Iterator<Item = ListedCoin> {
+    pub(crate) fn safest(&self) -> impl Iterator<Item = ListedCoin> {
         let coins = self.store.unspent_by_origin();
         coins.filter(|coin| self.accepts(coin))
     }
@@ -66,7 +66,7 @@ impl Candidates<'_> {
 
     /// Corrects the error of a selection that found only `available` in the coins `offered`. If the
     /// other coins make up the rest, the payment does not lack funds, but needs too many inputs.
-    pub fn shortfall(
+    pub(crate) fn shortfall(
         &self,
         offered: &BTreeSet<OutPoint>,
         (mut available, needed): (Amount, Amount),

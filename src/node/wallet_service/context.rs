@@ -24,7 +24,7 @@ pub(crate) trait Peers: Send + Sync {
 
 /// Handles to the chain, mempool and clock that wallets sync with. Cheap to clone.
 #[derive(Clone)]
-pub struct WalletContext {
+pub(crate) struct WalletContext {
     pub chain: ChainHandle,
     pub mempool: MempoolHandle,
     pub(crate) peers: Arc<dyn Peers>,

@@ -72,7 +72,7 @@ impl NewRewards {
 
 /// Adds the history and the journal to a store that has just scanned the chain. The journal comes
 /// last, because it is written first and may be ahead after a crash.
-pub fn restore(
+pub(super) fn restore(
     context: &WalletContext,
     wallet: &Wallet,
     (tx_store, index): (&mut TxStore, &mut Index),

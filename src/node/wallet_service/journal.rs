@@ -16,7 +16,7 @@ pub(super) fn record_outgoing(
     key: Option<PaymentId>,
 ) -> Result<(), WalletError> {
     let chain = context.spec().chain_id();
-    wallet.record_with_key(chain, sent, key, |sent| is_settled(tx_store, sent))
+    wallet.record_outgoing(chain, sent, key, |sent| is_settled(tx_store, sent))
 }
 
 /// Whether a transaction may be pruned from the journal. It stays in the history. Only the journal has

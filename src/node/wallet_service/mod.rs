@@ -70,7 +70,7 @@ use quarry_core::util::log;
 use quarry_core::util::sync::lock;
 pub(crate) use rebroadcast::abandon;
 use rebroadcast::has_unconfirmed;
-pub use startup::check_startup_wallets;
+pub(crate) use startup::check_startup_wallets;
 use tokio::sync::broadcast::{Receiver, Sender, channel};
 
 use crate::wallet::{self, TxStore, Wallet, WalletError};
@@ -86,7 +86,7 @@ const EVENT_CAPACITY: usize = 256;
 /// The default wallet's file may be created later, and other processes may add addresses to wallet
 /// files. Both are detected on each use.
 #[derive(Debug, Clone)]
-pub struct WalletService {
+pub(crate) struct WalletService {
     inner: Arc<Inner>,
     max_tx_fee: Amount,
 }
@@ -110,7 +110,7 @@ struct Inner {
 
 impl WalletService {
     /// Creates the service for a data directory without reading any file.
-    pub fn new(data_dir: impl Into<PathBuf>) -> Self {
+    pub(crate) fn new(data_dir: impl Into<PathBuf>) -> Self {
         let data_dir = data_dir.into();
         let default = wallet::wallet_file(&data_dir, "").expect("the empty wallet name is valid");
         let default = LoadedWallet::new(String::new(), default);
@@ -371,7 +371,7 @@ impl WalletService {
 
     /// Loads the wallets marked `load_on_startup` and checks that the default wallet can be opened.
     /// Failures are only logged, because the node works without wallets. Blocking.
-    pub fn load_startup_wallets(&self) {
+    pub(crate) fn load_startup_wallets(&self) {
         match self.select(Some("")).map(|it| it.with_keys(|_| ())) {
             Ok(Err(Error::Wallet(WalletError::NotFound { .. })) | Ok(())) | Err(_) => {}
             Ok(Err(error)) => log::warn!(%error, "cannot open the default wallet"),

@@ -52,7 +52,7 @@ pub(crate) fn names(data_dir: &Path) -> io::Result<Vec<String>> {
 ///
 /// # Errors
 /// The path of the list and the reason it cannot be read.
-pub fn check_startup_wallets(data_dir: &Path) -> Result<(), (PathBuf, io::Error)> {
+pub(crate) fn check_startup_wallets(data_dir: &Path) -> Result<(), (PathBuf, io::Error)> {
     let checked = names(data_dir).map(drop);
     checked.map_err(|error| (list_path(data_dir), error))
 }

@@ -10,9 +10,9 @@ pub const MAX_HEADERS: usize = 2_000;
 pub const MAX_BLOCKS: usize = 256;
 /// A server stops adding blocks to a response beyond this many bytes of blocks and signature hints,
 /// but always sends the first.
-pub const BLOCKS_SOFT_LIMIT: usize = 4 << 20;
+pub(crate) const BLOCKS_SOFT_LIMIT: usize = 4 << 20;
 /// Maximum block size on any network, regardless of its chain spec.
-pub const MAX_BLOCK_BYTES: usize = 4_000_000;
+pub(crate) const MAX_BLOCK_BYTES: usize = 4_000_000;
 /// Maximum size of a block gossiped in full.
 pub const MAX_GOSSIP_BLOCK: usize = 64 << 10;
 /// Maximum size of a compact block: about 70,000 short IDs, more than a block can need. If a large
@@ -24,17 +24,17 @@ pub const MAX_BLOCK_TRANSACTIONS: usize = 1 << 16;
 pub const MAX_MEMPOOL_PAGE_TRANSACTIONS: usize = 1 << 14;
 /// Maximum transaction bytes in one mempool page, leaving space for protobuf framing within the
 /// response limit.
-pub const MAX_MEMPOOL_PAGE_BYTES: usize = 960 << 10;
+pub(crate) const MAX_MEMPOOL_PAGE_BYTES: usize = 960 << 10;
 /// Maximum transactions in one gossip batch.
 pub const MAX_BATCH_TRANSACTIONS: usize = 256;
 /// Target size of a gossip batch, in transaction bytes. A larger transaction is sent on its own.
-pub const BATCH_TARGET_BYTES: usize = 64 << 10;
+pub(crate) const BATCH_TARGET_BYTES: usize = 64 << 10;
 /// Maximum peer addresses per response.
 pub const MAX_ADDRESSES: usize = 64;
 /// Maximum length of a peer ID in bytes. Real ones have 34 to 38.
-pub const MAX_PEER_ID_BYTES: usize = 64;
+pub(crate) const MAX_PEER_ID_BYTES: usize = 64;
 /// Maximum length of a binary multiaddr in bytes. Real ones have 8 to 30.
-pub const MAX_ADDRESS_BYTES: usize = 128;
+pub(crate) const MAX_ADDRESS_BYTES: usize = 128;
 /// Maximum length of a user agent in bytes.
 pub const MAX_AGENT: usize = 64;
 

@@ -13,7 +13,7 @@ use super::{
 };
 
 /// An opaque pagination cursor, meaningful only to the peer that issued it.
-pub type MempoolCursor = [u8; 32];
+pub(crate) type MempoolCursor = [u8; 32];
 
 /// A request for a part of a peer's mempool. A basic peer knows only [`Self::Page`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,13 +30,13 @@ pub enum MempoolRequest {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MempoolFilter {
     /// The digests of the buckets of the requester's mempool; at least one.
-    pub buckets: Vec<u64>,
+    pub(crate) buckets: Vec<u64>,
     /// In sat/kvB.
-    pub min_fee_rate: u64,
+    pub(crate) min_fee_rate: u64,
     /// Seconds since a transaction entered the responder's mempool.
-    pub min_age: u32,
+    pub(crate) min_age: u32,
     /// In seconds.
-    pub max_age: u32,
+    pub(crate) max_age: u32,
 }
 
 /// One page of a peer's mempool.

@@ -25,8 +25,9 @@ mod tests;
 
 pub use addresses::PeerAddress;
 pub use block_transactions::BlockTransactionsRequest;
-pub use error::WireError;
+pub(crate) use error::WireError;
 pub use gossip::{BlockGossip, CompactBlock, decode_transaction_batch, encode_transaction_batch};
 pub use hinted_blocks::{HintedBlock, HintedBlocks};
-pub use mempool::{MempoolCursor, MempoolFilter, MempoolPage, MempoolRequest};
+pub(crate) use mempool::{MempoolCursor, MempoolFilter};
+pub use mempool::{MempoolPage, MempoolRequest};
 pub use messages::{HeadersRequest, Protocol, Request, Response, Status};

@@ -18,7 +18,7 @@ use crate::error::LabError;
 pub const NODES: RangeInclusive<u64> = 1..=512;
 /// In a larger network, reports and messages name groups instead of each node, and a simulation
 /// shows a sample.
-pub const MAX_LISTED_NODES: usize = 256;
+pub(crate) const MAX_LISTED_NODES: usize = 256;
 /// The usual size of the sample for the delay statistics. Every sampled block is propagated.
 pub const SAMPLED_ARRIVALS: u64 = 1_000_000;
 /// How far from 1 the sum of the shares may be, so that three shares of 0.333 are accepted.

@@ -192,7 +192,7 @@ impl DesiredState {
     }
 
     /// Returns the number of the node with this number or name.
-    pub fn resolve(&self, node: &NodeRef) -> Result<usize, LabError> {
+    pub(crate) fn resolve(&self, node: &NodeRef) -> Result<usize, LabError> {
         self.names.node(node)
     }
 

@@ -53,7 +53,7 @@ impl Load {
         ))
     }
 
-    pub fn summary(&self) -> LoadSummary {
+    pub(crate) fn summary(&self) -> LoadSummary {
         LoadSummary {
             event_lag_median: self.lags.quantile(0.5),
             event_lag_p95: self.lags.quantile(0.95),
@@ -65,7 +65,7 @@ impl Load {
 
 /// How busy the machine was during a run.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
-pub struct LoadSummary {
+pub(crate) struct LoadSummary {
     /// The median time from a node's receipt of a block until the lab had read that event, in
     /// seconds. It is null if there was no such event.
     event_lag_median: Option<f64>,

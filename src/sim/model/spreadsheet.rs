@@ -7,12 +7,12 @@ use csv::{ByteRecord, Reader, ReaderBuilder, StringRecord};
 use quarry_core::util::input::{clean, excerpt};
 
 /// The number of rows, such as a title, among which the header must be.
-pub const MAX_HEADER_ROW: usize = 20;
+pub(crate) const MAX_HEADER_ROW: usize = 20;
 /// Maximum size of a row. In memory, a row of short cells takes about twenty times as much.
-pub const MAX_ROW_BYTES: u64 = 8_000_000;
+pub(crate) const MAX_ROW_BYTES: u64 = 8_000_000;
 
 /// The delimiters to try, beginning with one that a first line such as `sep=;` states.
-pub fn delimiters(text: &str) -> impl Iterator<Item = u8> {
+pub(crate) fn delimiters(text: &str) -> impl Iterator<Item = u8> {
     let first = clean(text.split('\n').next().unwrap_or_default());
     let stated = match first.to_ascii_lowercase().as_bytes() {
         [b's', b'e', b'p', b'=', delimiter] => Some(*delimiter),
@@ -57,7 +57,7 @@ pub(crate) fn is_error(cell: &str) -> bool {
 }
 
 /// Whether a row is a comment. A row of data can start with `#` too, if a formula in it has failed.
-pub fn is_comment(row: &StringRecord) -> bool {
+pub(crate) fn is_comment(row: &StringRecord) -> bool {
     let is_alone = row.iter().skip(1).all(|cell| clean(cell).is_empty());
     let has_error = || row.iter().any(is_error) && (!is_alone || row[0].contains(['/', '!', '?']));
     clean(&row[0]).starts_with('#') && !has_error()
@@ -73,7 +73,7 @@ fn reader<R: Read>(text: R, delimiter: u8) -> Reader<R> {
 }
 
 /// The line of the first row with more than about [`MAX_ROW_BYTES`], which [`rows`] must not get.
-pub fn oversized_row(text: &str, delimiter: u8) -> Option<u64> {
+pub(crate) fn oversized_row(text: &str, delimiter: u8) -> Option<u64> {
     let mut reader = reader(text.as_bytes().take(MAX_ROW_BYTES), delimiter);
     let mut row = ByteRecord::new();
     while reader.read_byte_record(&mut row).ok()? && reader.get_ref().limit() > 0 {

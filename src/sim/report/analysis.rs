@@ -137,7 +137,7 @@ impl Analysis {
         self
     }
 
-    pub fn headline(&self) -> Option<&Measurement> {
+    pub(crate) fn headline(&self) -> Option<&Measurement> {
         headline(&self.measurements)
     }
 

@@ -237,7 +237,7 @@ impl Scenario {
     }
 
     /// Returns true if the file has an `[end]`.
-    pub const fn has_end(&self) -> bool {
+    pub(crate) const fn has_end(&self) -> bool {
         self.end.is_set()
     }
 }

@@ -27,7 +27,7 @@ const MAX_TIPS: usize = 16;
 const MAX_PAYMENTS: usize = 200;
 
 impl Simulator {
-    pub const fn desired(&self) -> &DesiredState {
+    pub(crate) const fn desired(&self) -> &DesiredState {
         &self.world.desired
     }
 
@@ -38,13 +38,13 @@ impl Simulator {
     }
 
     /// Starts to watch for [`Self::has_caught_up`].
-    pub fn begin_catch_up(&mut self) {
+    pub(crate) fn begin_catch_up(&mut self) {
         self.world.resume_nodes();
         self.world.network.begin_catch_up();
     }
 
     /// Whether each node has reached the height that the best node within its reach had.
-    pub const fn has_caught_up(&self) -> bool {
+    pub(crate) const fn has_caught_up(&self) -> bool {
         self.world.network.has_caught_up()
     }
 
@@ -111,7 +111,7 @@ impl Simulator {
     }
 
     /// Counts the nodes by group and by tip.
-    pub fn census(&self, groups: &[NodeGroup]) -> Census {
+    pub(crate) fn census(&self, groups: &[NodeGroup]) -> Census {
         let network = &self.world.network;
         let empty = |name: &str, first| GroupCensus {
             name: name.to_owned(),

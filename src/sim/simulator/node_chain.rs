@@ -68,7 +68,7 @@ impl NodeChain {
     }
 
     /// Makes the end of another branch the best block.
-    pub fn switch_to(&mut self, tree: &Tree, end: Ranked) {
+    pub(crate) fn switch_to(&mut self, tree: &Tree, end: Ranked) {
         self.earlier_relay_work = self.min_relay_work(tree);
         self.sides.retain(|side| side.block != end.block);
         self.sides.push(std::mem::replace(&mut self.best, end));

@@ -3,7 +3,7 @@
 use super::claim::Claim;
 use super::field::{Element, invert_all, to_limbs};
 use super::point::{Affine, to_affine};
-pub use super::{Hint, SignatureCheck, Verdicts, verify_many};
+pub use super::{Hint, SignatureCheck, verify_many};
 use super::{batch, pippenger};
 
 /// Returns whether one batch accepts all the checks, however few they are.

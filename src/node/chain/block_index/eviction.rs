@@ -99,7 +99,7 @@ impl BlockIndex {
 
     /// Brings all headers into memory from the point where the chain of `hash` leaves the active one.
     /// Returns `false` if the archive cannot be read.
-    pub fn load_fork(&mut self, hash: &BlockHash) -> bool {
+    pub(crate) fn load_fork(&mut self, hash: &BlockHash) -> bool {
         let (shared, _) = self.path_to(&self.active, hash);
         let (mut lowest, mut loaded) = (self.active[0], Vec::new());
         let fork_height = shared.saturating_sub(1).min(self.base);

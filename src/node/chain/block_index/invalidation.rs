@@ -31,7 +31,7 @@ impl BlockIndex {
 
     /// Clears the invalid flag of a block, its ancestors and its descendants. Returns the blocks
     /// whose record changed. `has_body` reports whether a block's body is stored.
-    pub fn clear_invalid(
+    pub(crate) fn clear_invalid(
         &mut self,
         hash: &BlockHash,
         has_body: &mut dyn FnMut(&BlockHash) -> bool,

@@ -21,7 +21,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use quarry_core::consensus::{HeaderChain, MEDIAN_TIME_SPAN, ParentContext, median_time};
 use quarry_core::primitives::{BlockHash, BlockHeader, CoinHasher, Work};
-pub use tips::{ChainTip, TipStatus};
+pub(crate) use tips::{ChainTip, TipStatus};
 
 use super::archive::Archive;
 use crate::storage::{ArchivedSides, BodyState, BranchState, HeaderRecord};
@@ -79,7 +79,7 @@ pub struct HeaderInfo {
     /// Whether the block or one of its ancestors is invalid.
     pub is_invalid: bool,
     /// Whether the block is on the active chain.
-    pub in_active_chain: bool,
+    pub(crate) in_active_chain: bool,
     /// Median time past: the median timestamp of this block and its ten predecessors.
     pub median_time_past: u32,
     /// Number of transactions, if the body is stored.
@@ -284,18 +284,18 @@ impl BlockIndex {
 
     /// The number of updates of the active chain since startup, and how many of them disconnected
     /// blocks.
-    pub const fn change_counts(&self) -> (u64, u64) {
+    pub(crate) const fn change_counts(&self) -> (u64, u64) {
         (self.tip_change_count, self.rollback_count)
     }
 
     /// The sequence number (Bitcoin Core's `nSequenceId`) for the next block whose body and
     /// ancestors' bodies are all stored.
-    pub const fn next_received(&self) -> u64 {
+    pub(crate) const fn next_received(&self) -> u64 {
         self.next_received
     }
 
     /// Whether a block is header-only, is not invalid, and has no child with a stored body.
-    pub fn awaits_body(&self, hash: &BlockHash) -> bool {
+    pub(crate) fn awaits_body(&self, hash: &BlockHash) -> bool {
         self.entries.get(hash).is_some_and(|entry| {
             entry.record.state == BodyState::HeaderOnly
                 && !entry.is_invalid()
@@ -320,7 +320,7 @@ impl BlockIndex {
         self.end_of(&self.active)
     }
 
-    pub fn best_header(&self) -> (BlockHash, &HeaderRecord) {
+    pub(crate) fn best_header(&self) -> (BlockHash, &HeaderRecord) {
         self.end_of(&self.best_headers)
     }
 
@@ -331,11 +331,11 @@ impl BlockIndex {
         (hash, &self.entries[&hash].record)
     }
 
-    pub fn active_at(&self, height: u32) -> Option<BlockHash> {
+    pub(crate) fn active_at(&self, height: u32) -> Option<BlockHash> {
         self.hash_in(&self.active, height)
     }
 
-    pub fn is_active(&self, hash: &BlockHash) -> bool {
+    pub(crate) fn is_active(&self, hash: &BlockHash) -> bool {
         self.describe(hash).is_some_and(|info| info.in_active_chain)
     }
 
@@ -347,14 +347,14 @@ impl BlockIndex {
     /// The path from the active tip to `target`: the blocks to disconnect (highest first), the
     /// blocks to connect (lowest first), and the height of the fork point. Call
     /// [`BlockIndex::load_fork`] first.
-    pub fn route(&self, target: &BlockHash) -> (Vec<BlockHash>, Vec<BlockHash>, u32) {
+    pub(crate) fn route(&self, target: &BlockHash) -> (Vec<BlockHash>, Vec<BlockHash>, u32) {
         let (shared, connect) = self.path_to(&self.active, target);
         let disconnect = self.active[self.in_memory(shared)..].iter().rev();
         (disconnect.copied().collect(), connect, shared - 1)
     }
 
     /// Updates the active chain after a route, or its first part, has been committed.
-    pub fn set_active(&mut self, fork_height: u32, connected: &[BlockHash]) {
+    pub(crate) fn set_active(&mut self, fork_height: u32, connected: &[BlockHash]) {
         let shared = self.in_memory(fork_height + 1);
         self.tip_change_count += 1;
         self.rollback_count += u64::from(shared < self.active.len());
@@ -382,7 +382,7 @@ impl BlockIndex {
 
     /// Restores the active chain from the stored `tip` at startup. Returns `false` if the chain is
     /// disconnected from genesis or lacks a body.
-    pub fn restore_active(&mut self, tip: &BlockHash) -> bool {
+    pub(crate) fn restore_active(&mut self, tip: &BlockHash) -> bool {
         let (shared, path) = self.path_to(&self.active, tip);
         if shared <= self.base || !path.iter().all(|hash| self.has_body(hash)) {
             return false;
@@ -448,7 +448,7 @@ impl BlockIndex {
     ///
     /// Returns the blocks whose sequence number changed. The list is empty if the block is not a
     /// candidate, has less work than the best one, or is the best already.
-    pub fn prefer(&mut self, hash: &BlockHash) -> Vec<BlockHash> {
+    pub(crate) fn prefer(&mut self, hash: &BlockHash) -> Vec<BlockHash> {
         let rank = self.get(hash).and_then(|record| {
             let received = record.received?;
             Some((record.chainwork, Reverse(received), *hash))
@@ -499,7 +499,11 @@ impl BlockIndex {
 
     /// Up to `max` blocks with missing bodies on the chain that ends at `hash`, lowest first. Fast
     /// on the best header chain; linear in the length of any other branch.
-    pub fn missing_bodies_towards(&self, hash: &BlockHash, max: usize) -> Vec<(u32, BlockHash)> {
+    pub(crate) fn missing_bodies_towards(
+        &self,
+        hash: &BlockHash,
+        max: usize,
+    ) -> Vec<(u32, BlockHash)> {
         let (shared, branch) = self.path_to(&self.best_headers, hash);
         let start = shared.min(self.base);
         let shared = &self.best_headers[..self.in_memory(shared)];
@@ -520,7 +524,7 @@ impl BlockIndex {
 
     /// The path from `old_tip` to the active tip through their common ancestor at height `lowest`.
     /// Returns that ancestor, the disconnected blocks and the connected blocks, both lowest first.
-    pub fn path_from(
+    pub(crate) fn path_from(
         &self,
         old_tip: &BlockHash,
         lowest: u32,
@@ -531,7 +535,7 @@ impl BlockIndex {
     }
 
     /// The ancestor of `hash` at `height`.
-    pub fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
+    pub(crate) fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
         let mut at = *hash;
         loop {
             let Entry { record, branch, .. } = *self.entry(&at)?;
@@ -555,12 +559,12 @@ impl BlockIndex {
 
     /// Cumulative transaction count up to and including a block, valid once all those bodies are
     /// stored.
-    pub fn transactions_up_to(&self, hash: &BlockHash) -> u64 {
+    pub(crate) fn transactions_up_to(&self, hash: &BlockHash) -> u64 {
         self.entry(hash).map_or(0, |entry| entry.transactions)
     }
 
     /// The median timestamp of a known block and its ten predecessors; 0 before the genesis block.
-    pub fn median_time_past(&self, hash: &BlockHash) -> u32 {
+    pub(crate) fn median_time_past(&self, hash: &BlockHash) -> u32 {
         if *hash == BlockHash::ZERO {
             return 0;
         }
@@ -596,7 +600,7 @@ impl BlockIndex {
     }
 
     /// The context for validating a child of `hash`.
-    pub fn parent_context(&self, hash: &BlockHash) -> Option<ParentContext> {
+    pub(crate) fn parent_context(&self, hash: &BlockHash) -> Option<ParentContext> {
         let record = self.get(hash)?;
         Some(ParentContext {
             hash: *hash,

@@ -10,7 +10,7 @@ use crate::storage::{BodyState, BranchState};
 
 /// The status of a chain tip, as in Bitcoin Core's `getchaintips`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TipStatus {
+pub(crate) enum TipStatus {
     /// The tip of the active chain.
     Active,
     /// The branch is fully validated, but another chain has more work or was received first.
@@ -25,13 +25,13 @@ pub enum TipStatus {
 
 /// The tip of a branch in the block index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ChainTip {
+pub(crate) struct ChainTip {
     /// Hash of the branch's last block.
     pub hash: BlockHash,
     /// Height of the branch's last block.
     pub height: u32,
     /// Number of blocks since the fork from the active chain.
-    pub branch_len: u32,
+    pub(crate) branch_len: u32,
     /// Validation status of the branch.
     pub status: TipStatus,
 }
@@ -59,7 +59,7 @@ impl ChainTip {
 impl BlockIndex {
     /// The active tip and all other tips at height `lowest` or above, highest first. Visits each
     /// block of those branches once, and does not walk the active or best header chain.
-    pub fn tips(&self, lowest: u32) -> Vec<ChainTip> {
+    pub(crate) fn tips(&self, lowest: u32) -> Vec<ChainTip> {
         let (active_tip, record) = self.tip();
         let mut tips = vec![ChainTip {
             hash: active_tip,

@@ -19,20 +19,20 @@ pub(super) struct SourceHeader {
 pub(super) struct SourceIndex {
     pub headers: HashMap<BlockHash, SourceHeader>,
     /// All descendants of the genesis block, parents before children.
-    pub parents_first: Vec<BlockHash>,
+    pub(crate) parents_first: Vec<BlockHash>,
     /// The blocks to import, in order.
     pub bodies: Vec<BlockHash>,
     pub old_height: Option<u32>,
     pub latest_time: u32,
     /// Number of blocks whose header could not be recovered.
-    pub lost_headers: u64,
+    pub(crate) lost_headers: u64,
     /// Number of stored blocks that do not connect to the genesis block. They are not imported.
-    pub unconnected: u64,
+    pub(crate) unconnected: u64,
     pub unreadable: u64,
 }
 
 impl SourceIndex {
-    pub fn read(source: &Store, genesis: &BlockHeader, blocks: Blocks) -> Self {
+    pub(crate) fn read(source: &Store, genesis: &BlockHeader, blocks: Blocks) -> Self {
         let mut headers = HashMap::new();
         let mut damaged = Vec::new();
         let header_scan = source.scan_headers(&mut |hash, record| match record {

@@ -15,8 +15,8 @@ mod inspect;
 mod revalidate;
 pub(super) mod startup;
 
-pub use audit::{Audit, ColumnAudit};
-pub use column_digest::ColumnDigest;
+pub use audit::Audit;
 pub(super) use corruption_check::check_local_corruption;
-pub use inspect::{Inspection, inspect, stored_spec};
-pub use revalidate::Revalidation;
+pub use inspect::inspect;
+pub(crate) use inspect::stored_spec;
+pub(crate) use revalidate::Revalidation;

@@ -48,7 +48,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or written.
-    pub fn revalidate(
+    pub(crate) fn revalidate(
         &self,
         scratch: &Path,
         progress: &mut Progress<'_>,

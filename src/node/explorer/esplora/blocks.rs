@@ -166,7 +166,7 @@ pub(super) async fn hash_at(State(site): State<Arc<Site>>, Path(height): Path<u3
     text(active_at(&site.reader().view(), height)?)
 }
 
-pub async fn list(State(site): State<Arc<Site>>, height: Option<Path<u32>>) -> ApiResult {
+pub(super) async fn list(State(site): State<Arc<Site>>, height: Option<Path<u32>>) -> ApiResult {
     site.blocking(move |site| {
         let reader = &site.reader().view();
         let first = match height {

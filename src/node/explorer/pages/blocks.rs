@@ -67,7 +67,7 @@ pub(super) fn older(highest: u32, count: u32) -> Markup {
 }
 
 /// Renders a table of `count` active-chain blocks from height `highest` down.
-pub fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, RequestError> {
+pub(super) fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, RequestError> {
     let reader = site.reader();
     let lowest = (highest + 1).saturating_sub(count);
     let infos = (lowest..=highest)

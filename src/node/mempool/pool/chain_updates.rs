@@ -77,7 +77,7 @@ impl Pool {
 
     /// Retries, after a new block, the transactions that the ancestor limit deferred. The arguments
     /// are as for [`Pool::revalidate`].
-    pub fn readmit(
+    pub(crate) fn readmit(
         &mut self,
         view: &ChainView<'_>,
         now: u64,
@@ -115,7 +115,7 @@ impl Pool {
     /// Revalidates the transactions queued by [`Pool::prepare_revalidation`] and re-adds the valid
     /// ones. `verify` checks a candidate's scripts, possibly from a cache. `now` is in Unix
     /// seconds.
-    pub fn revalidate(
+    pub(crate) fn revalidate(
         &mut self,
         view: &ChainView<'_>,
         now: u64,
@@ -171,35 +171,35 @@ impl Pool {
 
     /// Records that the tip block was disconnected, leaving `parent` as the tip. The mempool's
     /// invariants hold again only after [`Pool::revalidate`].
-    pub fn block_disconnected(&mut self, parent: BlockHash, block: Arc<Block>) {
+    pub(crate) fn block_disconnected(&mut self, parent: BlockHash, block: Arc<Block>) {
         self.tip = parent;
         self.reorg.add_block(block);
     }
 
     /// Returns whether a call to [`Pool::revalidate`] is due.
-    pub const fn needs_revalidation(&self) -> bool {
+    pub(crate) const fn needs_revalidation(&self) -> bool {
         self.reorg.needs_revalidation()
     }
 
     /// Returns whether any transactions are deferred for [`Pool::readmit`].
-    pub fn has_deferred(&self) -> bool {
+    pub(crate) fn has_deferred(&self) -> bool {
         self.reorg.has_deferred()
     }
 
     /// Returns the outpoints to look up for [`Pool::readmit`], or for [`Pool::revalidate`] after
     /// [`Pool::prepare_revalidation`].
-    pub fn outpoints_for_revalidation(&self) -> HashSet<OutPoint> {
+    pub(crate) fn outpoints_for_revalidation(&self) -> HashSet<OutPoint> {
         self.reorg.outpoints_for_revalidation()
     }
 
     /// Marks the whole mempool for revalidation, after chain events were missed.
-    pub fn request_full_revalidation(&mut self) {
+    pub(crate) fn request_full_revalidation(&mut self) {
         self.reorg.request_full_revalidation()
     }
 
     /// Returns the transactions to persist, parents before children: the mempool's entries and
     /// those a reorg may still re-add, followed by the dropped ones. `now` is in Unix seconds.
-    pub fn to_save(&self, now: u64) -> Vec<Saved> {
+    pub(crate) fn to_save(&self, now: u64) -> Vec<Saved> {
         let mut saved =
             self.reorg
                 .to_save(&self.graph, &self.fee_deltas, &self.local_confirmed, now);
@@ -210,7 +210,7 @@ impl Pool {
     /// Queues the transactions of disconnected blocks for [`Pool::revalidate`], followed by the
     /// entries that the reorg may have invalidated, which are removed until then. `tip_height` and
     /// `median_time_past` describe the new tip. `now` is in Unix seconds.
-    pub fn prepare_revalidation(
+    pub(crate) fn prepare_revalidation(
         &mut self,
         spec: &ChainSpec,
         tip_height: u32,

@@ -5,7 +5,6 @@ mod chain_updates;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
-use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Amount, BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
 use quarry_core::util::sync::lock;
 
@@ -28,7 +27,7 @@ use crate::events::{MempoolEvent, RemovalReason};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MempoolInfo {
     /// Whether loading of the saved mempool has finished.
-    pub is_loaded: bool,
+    pub(crate) is_loaded: bool,
     /// Number of transactions.
     pub count: usize,
     /// Total serialized size in bytes.
@@ -38,13 +37,13 @@ pub struct MempoolInfo {
     /// Limit on `usage`, in bytes.
     pub max_usage: u64,
     /// Sum of base fees.
-    pub total_fee: Amount,
+    pub(crate) total_fee: Amount,
     /// Current minimum fee rate for admission, in sat/kvB (`mempoolminfee`).
-    pub min_fee_rate: u64,
+    pub(crate) min_fee_rate: u64,
     /// Configured minimum relay fee rate, in sat/kvB.
-    pub min_relay_fee: u64,
+    pub(crate) min_relay_fee: u64,
     /// Incremental relay fee rate for replacements, in sat/kvB.
-    pub incremental_fee: u64,
+    pub(crate) incremental_fee: u64,
 }
 
 /// The mempool's state. It does no I/O: the time and the chain's coins are passed in.
@@ -142,7 +141,7 @@ impl Pool {
     }
 
     /// Returns the events recorded since the previous call, in order.
-    pub fn take_events(&mut self) -> Vec<MempoolEvent> {
+    pub(crate) fn take_events(&mut self) -> Vec<MempoolEvent> {
         self.events_taken += self.events.len() as u64;
         std::mem::take(&mut self.events)
     }
@@ -215,13 +214,13 @@ impl Pool {
     }
 
     /// Returns a transaction's in-mempool ancestors, parents before children.
-    pub fn ancestors(&self, txid: &Txid) -> Option<Vec<EntryInfo>> {
+    pub(crate) fn ancestors(&self, txid: &Txid) -> Option<Vec<EntryInfo>> {
         let entry = self.graph.get(txid)?;
         Some(self.infos(&self.graph.ancestors_of(&entry.parents)))
     }
 
     /// Returns a transaction's in-mempool descendants, parents before children.
-    pub fn descendants(&self, txid: &Txid) -> Option<Vec<EntryInfo>> {
+    pub(crate) fn descendants(&self, txid: &Txid) -> Option<Vec<EntryInfo>> {
         self.graph.get(txid)?;
         Some(self.infos(&self.graph.descendants_of(txid)))
     }
@@ -232,7 +231,7 @@ impl Pool {
     }
 
     /// Returns the mempool transaction that spends an outpoint.
-    pub fn spender(&self, outpoint: &OutPoint) -> Option<Txid> {
+    pub(crate) fn spender(&self, outpoint: &OutPoint) -> Option<Txid> {
         self.graph.spender(outpoint).copied()
     }
 
@@ -247,7 +246,7 @@ impl Pool {
     }
 
     /// Returns all txids, highest ancestor score first.
-    pub fn ids(&self) -> impl Iterator<Item = Txid> {
+    pub(crate) fn ids(&self) -> impl Iterator<Item = Txid> {
         self.graph
             .by_ancestor_score()
             .iter()
@@ -256,7 +255,7 @@ impl Pool {
     }
 
     /// Returns the details of all transactions, highest ancestor score first.
-    pub fn entries(&self) -> Vec<EntryInfo> {
+    pub(crate) fn entries(&self) -> Vec<EntryInfo> {
         self.ids().filter_map(|txid| self.entry(&txid)).collect()
     }
 
@@ -269,7 +268,7 @@ impl Pool {
     }
 
     /// Returns the locally submitted transactions, parents before children.
-    pub fn local_transactions(&self) -> Vec<Arc<Transaction>> {
+    pub(crate) fn local_transactions(&self) -> Vec<Arc<Transaction>> {
         let own = parents_first(self.graph.iter().filter(|entry| entry.local));
         own.into_iter().map(|entry| Arc::clone(&entry.tx)).collect()
     }
@@ -294,19 +293,19 @@ impl Pool {
     ///
     /// # Errors
     /// Returns [`TooManyPriorities`] if the limit on fee deltas has been reached.
-    pub fn prioritise(&mut self, txid: Txid, delta: i64) -> Result<(), TooManyPriorities> {
+    pub(crate) fn prioritise(&mut self, txid: Txid, delta: i64) -> Result<(), TooManyPriorities> {
         let (before, after) = self.fee_deltas.add(txid, delta)?;
         self.graph.change_fee_delta(txid, before, after);
         Ok(())
     }
 
     /// Returns all fee deltas.
-    pub fn priorities(&self) -> Vec<Priority> {
+    pub(crate) fn priorities(&self) -> Vec<Priority> {
         self.fee_deltas.list(&self.graph)
     }
 
     /// Returns the effect of the mempool's transactions on the balance of an address.
-    pub fn address_delta(&self, key: &PubkeyHash) -> AddressDelta {
+    pub(crate) fn address_delta(&self, key: &PubkeyHash) -> AddressDelta {
         let addresses = self.graph.addresses();
         let (received, spent) = addresses.totals(key);
         let some = addresses.txids(key).take(AddressDelta::MAX_TXIDS);
@@ -319,7 +318,7 @@ impl Pool {
     }
 
     /// Returns the transactions that pay an address or spend its coins, parents before children.
-    pub fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
+    pub(crate) fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
         let all = self.graph.in_order(self.graph.addresses().txids(key));
         all.into_iter()
             .map(|entry| (entry.txid, Arc::clone(&entry.tx)))
@@ -327,7 +326,7 @@ impl Pool {
     }
 
     /// Removes expired transactions and their descendants. `now` is in Unix seconds.
-    pub fn expire(&mut self, now: u64) {
+    pub(crate) fn expire(&mut self, now: u64) {
         let Some(oldest) = now.checked_sub(self.policy.expiry) else {
             return;
         };
@@ -348,7 +347,12 @@ impl Pool {
     /// `target` is capped at [`MAX_TARGET`](super::MAX_TARGET). If no fee rate met it, the nearest
     /// higher target is used. The estimate is at least the mempool's minimum fee rate and the
     /// incremental relay fee, because the default minimum of 0 would not be a useful estimate.
-    pub fn estimate_fee(&self, target: u32, max_block_size: u32, now: u64) -> Option<FeeEstimate> {
+    pub(crate) fn estimate_fee(
+        &self,
+        target: u32,
+        max_block_size: u32,
+        now: u64,
+    ) -> Option<FeeEstimate> {
         let min_fee_rate = self.rolling_min_fee(now);
         self.estimator.estimate(
             &self.graph,
@@ -373,7 +377,7 @@ impl Pool {
 
     /// Selects transactions for a block within `max_bytes` and `max_sigops`, parents before
     /// children. Packages with a negative modified fee are excluded.
-    pub fn template(&self, max_bytes: u64, max_sigops: u64) -> TemplateTransactions {
+    pub(crate) fn template(&self, max_bytes: u64, max_sigops: u64) -> TemplateTransactions {
         let template = block_assembly::template(&self.graph, self.tip, max_bytes, max_sigops);
         let bytes = template.transactions.iter().map(|tx| tx.size).sum();
         *lock(&self.last_template) = Some((template.transactions.len(), bytes));
@@ -429,7 +433,10 @@ impl Pool {
 
     /// Returns the outpoints to look up in the UTXO set before validating `tx`: its inputs, and its
     /// own outputs, which reveal whether it is already confirmed.
-    pub fn required_outpoints(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
+    pub(crate) fn required_outpoints(
+        tx: &Transaction,
+        txid: Txid,
+    ) -> impl Iterator<Item = OutPoint> {
         admission::required_outpoints(tx, txid)
     }
 
@@ -456,26 +463,9 @@ impl Pool {
         self.validator().check_arrival(tx, txid, view, arrival, now)
     }
 
-    /// Runs the checks that need no UTXO lookup. `tip_height` and `median_time_past` describe the
-    /// tip.
-    ///
-    /// # Errors
-    /// Returns the first check that fails.
-    pub fn check_without_coins(
-        &self,
-        spec: &ChainSpec,
-        tx: &Transaction,
-        txid: &Txid,
-        tip_height: u32,
-        median_time_past: u32,
-    ) -> Result<(), RejectError> {
-        self.validator()
-            .check_without_coins(spec, tx, txid, tip_height, median_time_past)
-    }
-
     /// Returns whether a transaction of `size` bytes that spends from `parents` would stay within
     /// the ancestor and descendant limits.
-    pub fn fits_chain_limits(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
+    pub(crate) fn fits_chain_limits(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
         self.validator().fits_chain_limits(parents, size)
     }
 }

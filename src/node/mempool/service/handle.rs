@@ -53,7 +53,7 @@ pub struct Accepted {
 
 /// The result of submitting a package.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PackageResult {
+pub(crate) struct PackageResult {
     /// The result for each transaction, in submission order.
     pub answers: Vec<Result<Accepted, RejectError>>,
     /// The transactions accepted on their combined fee rate, because some paid too little alone.
@@ -197,7 +197,7 @@ impl MempoolHandle {
     /// Looks up a transaction without waiting for the mempool thread. The result may be slightly
     /// stale; [`MempoolHandle::get`] is exact.
     #[must_use]
-    pub fn get_cached(&self, txid: &Txid) -> Option<Arc<Transaction>> {
+    pub(crate) fn get_cached(&self, txid: &Txid) -> Option<Arc<Transaction>> {
         self.read_view.get(txid)
     }
 
@@ -539,7 +539,7 @@ impl MempoolHandle {
     }
 
     /// Like [`Self::submit_many_blocking`], with an optional `maxfeerate` for each transaction.
-    pub fn submit_with_fee_limits_blocking(
+    pub(crate) fn submit_with_fee_limits_blocking(
         &self,
         submissions: Vec<TxSubmission>,
         source: TxSource,
@@ -551,7 +551,7 @@ impl MempoolHandle {
     /// Validates each transaction as if the earlier ones were accepted, without changing the
     /// mempool (`testmempoolaccept`). A transaction that is already in the mempool fails with
     /// [`RejectError::AlreadyInMempool`].
-    pub fn test_accept_blocking(
+    pub(crate) fn test_accept_blocking(
         &self,
         submissions: Vec<TxSubmission>,
     ) -> Vec<Result<Accepted, RejectError>> {
@@ -561,7 +561,7 @@ impl MempoolHandle {
 
     /// Submits a package of parents followed by their child (`submitpackage`). Parents that pay too
     /// little alone are accepted only if the child pays for them.
-    pub fn submit_package_blocking(&self, submissions: Vec<TxSubmission>) -> PackageResult {
+    pub(crate) fn submit_package_blocking(&self, submissions: Vec<TxSubmission>) -> PackageResult {
         self.send_blocking(submit_command(submissions, TxSource::Local, Mode::Package))
     }
 
@@ -578,7 +578,7 @@ impl MempoolHandle {
     }
 
     /// Returns the orphan transactions, oldest first.
-    pub fn orphans_blocking(&self) -> Vec<OrphanInfo> {
+    pub(crate) fn orphans_blocking(&self) -> Vec<OrphanInfo> {
         let (reply, response) = oneshot::channel();
         match self.commands.blocking_send(Command::Orphans(reply)) {
             Ok(()) => response.blocking_recv().unwrap_or_default(),
@@ -591,7 +591,7 @@ impl MempoolHandle {
     ///
     /// # Errors
     /// Returns a message if there are too many fee deltas or the mempool has stopped.
-    pub fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
+    pub(crate) fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
         let (reply, response) = oneshot::channel();
         let stopped = || RejectError::Stopped.to_string();
         self.commands
@@ -603,7 +603,11 @@ impl MempoolHandle {
 
     /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes;
     /// see [`Pool::estimate_fee`]. Returns `None` if there is not enough data.
-    pub fn estimate_fee_blocking(&self, target: u32, max_block_size: u32) -> Option<FeeEstimate> {
+    pub(crate) fn estimate_fee_blocking(
+        &self,
+        target: u32,
+        max_block_size: u32,
+    ) -> Option<FeeEstimate> {
         if let Some(rate) = self.fixed_fee_estimate() {
             let blocks = target.clamp(1, MAX_TARGET);
             return Some(FeeEstimate { rate, blocks });

@@ -26,7 +26,7 @@ fn fees_path(path: &Path) -> PathBuf {
 
 /// Checks the mempool file at `path` and `fees.dat` next to it, without changing them. Returns each
 /// corrupt or unreadable file with a description of the problem.
-pub fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
+pub(crate) fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
     let mempool = match persist::load(path) {
         Ok((_, corruption)) => corruption.map(str::to_owned),
         Err(error) => Some(error.to_string()),

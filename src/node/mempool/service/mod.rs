@@ -21,7 +21,7 @@ use accept::Acceptor;
 use batch::{Batch, BatchItem, Origin, ScriptVerifier, fetch_coins, parents_first};
 use handle::{BatchRequest, Command, MempoolHandle, Mode, TxSource};
 use load::Loader;
-pub use load::corrupt_files;
+pub(crate) use load::corrupt_files;
 use orphans::OrphanProcessor;
 use quarry_core::consensus::RuleError;
 use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_priority};
@@ -99,7 +99,7 @@ pub fn spawn(
 ///
 /// # Errors
 /// Fails if the thread or its runtime cannot be created.
-pub fn spawn_with_file(
+pub(crate) fn spawn_with_file(
     chain: ChainHandle,
     policy: Policy,
     clock: Clock,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use crate::events::MempoolEvent;
 use quarry_core::consensus::CheckedBlock;
 use quarry_core::consensus::{ChainSpec, RuleError, SpendContext, check_transaction_inputs};
 use quarry_core::primitives::{
@@ -11,20 +12,20 @@ use quarry_core::primitives::{
 };
 
 use super::super::pool::Pool;
-use super::super::{Candidate, ChainView, MempoolEvent, Package, Policy, RejectError};
+use super::super::{Candidate, ChainView, Package, Policy, RejectError};
 
 /// Value of each initial coin, in satoshis.
-pub const COIN_VALUE: u64 = 1_000_000;
+pub(crate) const COIN_VALUE: u64 = 1_000_000;
 /// The initial clock value, in Unix seconds.
-pub const NOW: u64 = 2_000_000_000;
+pub(crate) const NOW: u64 = 2_000_000_000;
 
 /// Returns the key hash that [`make_tx`] uses for an output of `units` satoshis.
-pub fn key_of(units: u64) -> PubkeyHash {
+pub(crate) fn key_of(units: u64) -> PubkeyHash {
     PubkeyHash::from_bytes([(units % 3) as u8; 20])
 }
 
 /// Builds a transaction with empty input scripts, which the model does not verify.
-pub fn make_tx(inputs: &[OutPoint], outputs: &[u64]) -> Transaction {
+pub(crate) fn make_tx(inputs: &[OutPoint], outputs: &[u64]) -> Transaction {
     Transaction {
         version: 2,
         inputs: inputs
@@ -46,7 +47,7 @@ pub fn make_tx(inputs: &[OutPoint], outputs: &[u64]) -> Transaction {
     }
 }
 
-pub fn output(tx: &Transaction, vout: u32) -> OutPoint {
+pub(crate) fn output(tx: &Transaction, vout: u32) -> OutPoint {
     OutPoint {
         txid: tx.txid(),
         vout,
@@ -54,7 +55,7 @@ pub fn output(tx: &Transaction, vout: u32) -> OutPoint {
 }
 
 /// Returns the outpoint of the initial coin with this number.
-pub fn initial_coin(number: u8) -> OutPoint {
+pub(crate) fn initial_coin(number: u8) -> OutPoint {
     OutPoint {
         txid: Txid::from_bytes([number; 32]),
         vout: 7,
@@ -69,7 +70,7 @@ struct Connected {
 type Step = fn(&mut Pool, &ChainView<'_>, u64, &mut dyn FnMut(&Candidate) -> Result<(), RuleError>);
 
 /// A pool and the simulated chain under it.
-pub struct Model {
+pub(crate) struct Model {
     pub spec: ChainSpec,
     pub pool: Pool,
     pub coins: HashMap<OutPoint, Coin>,
@@ -83,7 +84,7 @@ pub struct Model {
 
 impl Model {
     /// Creates a model with `count` initial coins.
-    pub fn new(policy: Policy, count: u8) -> Self {
+    pub(crate) fn new(policy: Policy, count: u8) -> Self {
         let coin = Coin {
             value: Amount::from_units(COIN_VALUE).unwrap(),
             pubkey_hash: PubkeyHash::ZERO,
@@ -104,11 +105,11 @@ impl Model {
         }
     }
 
-    pub fn view(&self) -> ChainView<'_> {
+    pub(crate) fn view(&self) -> ChainView<'_> {
         view(&self.spec, &self.blocks, self.height, &self.coins)
     }
 
-    pub fn submit(&mut self, tx: &Transaction) -> Result<(), RejectError> {
+    pub(crate) fn submit(&mut self, tx: &Transaction) -> Result<(), RejectError> {
         let candidate = self.pool.check(
             Arc::new(tx.clone()),
             tx.txid(),
@@ -119,12 +120,12 @@ impl Model {
         self.pool.insert(candidate, self.now)
     }
 
-    pub fn ids(&self) -> BTreeSet<Txid> {
+    pub(crate) fn ids(&self) -> BTreeSet<Txid> {
         self.pool.ids().collect()
     }
 
     /// Connects a block of `transactions`, whose inputs must exist.
-    pub fn connect(&mut self, transactions: Vec<Transaction>) {
+    pub(crate) fn connect(&mut self, transactions: Vec<Transaction>) {
         self.made += 1;
         self.height += 1;
         let mut coinbase = make_tx(&[OutPoint::NULL], &[COIN_VALUE]);
@@ -166,7 +167,7 @@ impl Model {
 
     /// Disconnects the tip, or returns false if no block is left. Call [`Model::revalidate`]
     /// afterwards.
-    pub fn disconnect(&mut self) -> bool {
+    pub(crate) fn disconnect(&mut self) -> bool {
         let Some(Connected { block, spent }) = self.blocks.pop() else {
             return false;
         };
@@ -186,7 +187,7 @@ impl Model {
         true
     }
 
-    pub fn revalidate(&mut self) {
+    pub(crate) fn revalidate(&mut self) {
         let view = view(&self.spec, &self.blocks, self.height, &self.coins);
         let (height, median) = (view.tip_height, view.median_time_past);
         self.pool
@@ -194,7 +195,7 @@ impl Model {
         self.run_revalidation(Pool::revalidate);
     }
 
-    pub fn readmit(&mut self) {
+    pub(crate) fn readmit(&mut self) {
         self.run_revalidation(Pool::readmit);
     }
 
@@ -204,7 +205,7 @@ impl Model {
     }
 
     /// Asserts all of the mempool's invariants.
-    pub fn check(&mut self) {
+    pub(crate) fn check(&mut self) {
         self.check_events();
         self.check_graph();
         self.check_address_index();
@@ -237,7 +238,7 @@ impl Model {
 
     /// Like [`Model::check`], but skips the template checks, because fee deltas can exclude
     /// transactions.
-    pub fn check_graph_with_priorities(&mut self) {
+    pub(crate) fn check_graph_with_priorities(&mut self) {
         self.check_events();
         self.check_graph();
         self.check_address_index();

@@ -11,26 +11,26 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, COIN, OutPoint, Transaction};
 
 use crate::chain::testing::{TestChain, coinbase_coin, pay};
+use crate::events::MempoolEvent;
 use crate::events::{ChainEvent, Event, Published};
 use crate::mempool::service::handle::Command;
 use crate::mempool::testing::Running;
 use crate::mempool::{
-    MempoolEvent, MempoolHandle, Policy, RejectError, RemovalReason, TxSource, persist, spawn,
-    spawn_with_file,
+    MempoolHandle, Policy, RejectError, RemovalReason, TxSource, persist, spawn, spawn_with_file,
 };
 
 /// A test chain with a mempool. Both shut down on drop.
-pub struct Node {
+pub(super) struct Node {
     mempool: Option<Running>,
     pub chain: TestChain,
 }
 
 impl Node {
-    pub fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self::with(Policy::default())
     }
 
-    pub fn with(policy: Policy) -> Self {
+    pub(super) fn with(policy: Policy) -> Self {
         Self::over(TestChain::new(), policy)
     }
 
@@ -41,11 +41,11 @@ impl Node {
         }
     }
 
-    pub fn mempool(&self) -> &MempoolHandle {
+    pub(crate) fn mempool(&self) -> &MempoolHandle {
         self.mempool.as_ref().unwrap().handle()
     }
 
-    pub fn submit(&self, tx: &Transaction) {
+    pub(super) fn submit(&self, tx: &Transaction) {
         let accepted = self
             .mempool()
             .submit_blocking(tx.clone(), TxSource::Local)
@@ -66,7 +66,7 @@ impl Node {
         self.mempool = Some(started.into());
     }
 
-    pub fn assert_mempool(&self, transactions: &[&Transaction]) {
+    pub(crate) fn assert_mempool(&self, transactions: &[&Transaction]) {
         let mut found = self.mempool().ids_blocking();
         let mut expected: Vec<_> = transactions.iter().map(|tx| tx.txid()).collect();
         found.sort();
@@ -74,7 +74,7 @@ impl Node {
         assert_eq!(found, expected);
     }
 
-    pub fn block(&self, parent: &Block, transactions: &[&Transaction], salt: u32) -> Block {
+    pub(super) fn block(&self, parent: &Block, transactions: &[&Transaction], salt: u32) -> Block {
         let transactions = transactions.iter().map(|tx| (*tx).clone()).collect();
         let block = self.chain.block_on(parent.hash(), transactions, salt);
         self.chain.submit(&block).unwrap();

@@ -8,9 +8,10 @@ use quarry_core::primitives::{Block, COIN, OutPoint, Transaction};
 
 use super::reorg::Node;
 use crate::chain::testing::{coinbase_coin, pay};
+use crate::events::MempoolEvent;
 use crate::events::{Event, PeerEvent, Published};
 use crate::mempool::orphanage::BATCH_SIZE;
-use crate::mempool::{MempoolEvent, Policy, RejectError, TxSource, TxSubmission};
+use crate::mempool::{Policy, RejectError, TxSource, TxSubmission};
 
 fn output(tx: &Transaction, vout: u32) -> OutPoint {
     OutPoint {

@@ -12,7 +12,7 @@ use quarry_core::sha256d::Kernel;
 
 /// Maximum number of mining threads, more than any CPU runs in parallel. Without a limit, a
 /// mistyped count could exhaust the address space or the OS process table.
-pub const MAX_THREADS: u16 = 1024;
+pub(crate) const MAX_THREADS: u16 = 1024;
 /// Resolution of [`CpuShare`], which is stored in thousandths.
 const SHARE_PARTS: u16 = 1000;
 /// Highest POSIX nice value (`NZERO` − 1).
@@ -86,7 +86,8 @@ impl Default for ThreadCount {
 
 impl CpuShare {
     /// Hash continuously, without sleeping.
-    pub const FULL: Self = Self(NonZeroU16::new(SHARE_PARTS).expect("SHARE_PARTS is non-zero"));
+    pub(crate) const FULL: Self =
+        Self(NonZeroU16::new(SHARE_PARTS).expect("SHARE_PARTS is non-zero"));
 
     /// Validates a CPU share, rounding it to thousandths.
     ///

@@ -52,7 +52,7 @@ pub struct MinerHandle {
 
 impl MinerHandle {
     /// Returns the miner's status.
-    pub fn status(&self) -> MinerStatus {
+    pub(crate) fn status(&self) -> MinerStatus {
         let hash_rate = f64::from_bits(self.shared.rate.load(Ordering::Relaxed));
         let work = f64::from_bits(self.shared.work.load(Ordering::Relaxed));
         MinerStatus {
@@ -80,7 +80,7 @@ impl MinerHandle {
 
     /// Enables or disables mining, for example during initial block download. Disabling takes
     /// effect within milliseconds.
-    pub fn set_enabled(&self, enabled: bool) {
+    pub(crate) fn set_enabled(&self, enabled: bool) {
         self.shared.set_enabled(enabled);
         self.wake.notify_one();
     }

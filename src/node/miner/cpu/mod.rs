@@ -26,9 +26,12 @@ mod tests;
 mod workers;
 
 pub use benchmark::{KernelSpeed, TimeBase, measure_kernels};
-pub(crate) use config::HashRate;
-pub use config::{CpuShare, MAX_THREADS, MinerConfig, MinerConfigError, Niceness, ThreadCount};
-pub use controller::{MinerError, MinerTask, spawn};
+pub use config::{CpuShare, MinerConfig, Niceness, ThreadCount};
+pub(crate) use config::{HashRate, MinerConfigError};
+#[cfg(test)]
+pub(crate) use controller::MinerError;
+pub use controller::{MinerTask, spawn};
 pub(super) use duty_cycle::{ChunkSize, NonceCursor};
-pub use handle::{MinerHandle, MinerStatus};
-pub use latency::{Latency, LatencyStats, measure_latency};
+pub use handle::MinerHandle;
+pub(crate) use handle::MinerStatus;
+pub use latency::{LatencyStats, measure_latency};

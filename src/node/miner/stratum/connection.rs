@@ -59,7 +59,7 @@ impl<R: AsyncRead + Unpin> Lines<R> {
 }
 
 /// Serves one connection until it closes. Passes each block that the miner finds to `submit`.
-pub async fn run<F: Future<Output = ()>>(
+pub(super) async fn run<F: Future<Output = ()>>(
     (stream, from): (TcpStream, IpAddr),
     context: Arc<ServerContext>,
     mut work: watch::Receiver<Option<Arc<Work>>>,

@@ -47,4 +47,5 @@ pub use fuzzing::{SessionHarness, SessionReply};
 pub use payout::Payouts;
 pub use protocol::check_line;
 pub use server::{StratumConfig, StratumHandle, serve};
-pub use stats::{StratumInfo, WorkerInfo};
+pub use stats::StratumInfo;
+pub(crate) use stats::WorkerInfo;

@@ -63,12 +63,12 @@ impl StratumHandle {
     }
 
     /// Returns per-worker statistics, sorted by name.
-    pub fn workers(&self) -> Vec<WorkerInfo> {
+    pub(crate) fn workers(&self) -> Vec<WorkerInfo> {
         self.stats.list(self.started.elapsed())
     }
 
     /// Enables or disables sending jobs, for example during initial block download.
-    pub fn set_enabled(&self, enabled: bool) {
+    pub(crate) fn set_enabled(&self, enabled: bool) {
         self.enabled.send_replace(enabled);
     }
 }

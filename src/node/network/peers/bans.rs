@@ -27,13 +27,13 @@ pub struct Subnet {
 
 impl Subnet {
     /// The subnet of a single address. IPv4-mapped IPv6 addresses are converted to IPv4.
-    pub fn host(ip: IpAddr) -> Self {
+    pub(crate) fn host(ip: IpAddr) -> Self {
         let net = ip.to_canonical().into();
         Self { net }
     }
 
     /// The smallest range that one host controls: the IPv4 address itself, or its IPv6 /64.
-    pub fn of_owner(ip: IpAddr) -> Self {
+    pub(crate) fn of_owner(ip: IpAddr) -> Self {
         let ip = ip.to_canonical();
         let net = IpNet::new_assert(ip, if ip.is_ipv4() { 32 } else { 64 }).trunc();
         Self { net }
@@ -116,7 +116,7 @@ impl FromStr for BanTarget {
 
 /// A ban. Times are Unix seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BanEntry {
+pub(crate) struct BanEntry {
     /// When the ban was created; 0 if the peers file does not record it.
     #[serde(default)]
     pub created: u64,

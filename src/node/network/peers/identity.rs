@@ -30,7 +30,7 @@ pub(crate) fn load_or_create(path: &Path) -> Result<Keypair, NetworkError> {
 ///
 /// # Errors
 /// [`NetworkError::File`] or [`NetworkError::BadIdentity`], as at startup.
-pub fn check_identity(path: &Path) -> Result<(), NetworkError> {
+pub(crate) fn check_identity(path: &Path) -> Result<(), NetworkError> {
     load(path).map(drop)
 }
 

@@ -20,14 +20,15 @@ mod slots;
 mod stale_tip;
 mod table;
 
+pub use bans::BanTarget;
 pub(super) use bans::Bans;
-pub use bans::{BanEntry, BanTarget, Subnet};
+pub(crate) use bans::{BanEntry, Subnet};
 pub(super) use connection_gate::ConnectionGate;
 pub(super) use dialer::{Dialer, DisconnectReason, Rejection, Source, TargetId};
 pub(super) use eviction::evict;
 pub(super) use finder::{PeerFinder, wants_addresses};
-pub use identity::check_identity;
+pub(crate) use identity::check_identity;
 pub(super) use identity::load_or_create as load_or_create_identity;
-pub use score::{BanAction, Misbehavior, Scores};
+pub(crate) use score::{BanAction, Misbehavior, Scores};
 pub(super) use slots::select_surplus;
 pub(super) use table::{Connection, Peer, PeerTable, StatusRequest};

@@ -17,7 +17,7 @@ const MAX_SCORES: usize = 1_000;
 
 /// A protocol violation by a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Misbehavior {
+pub(crate) enum Misbehavior {
     /// A violation detected by chain sync.
     Sync(SyncMisbehavior),
     /// A gossip message that is malformed, or a block that does not match its header.
@@ -60,7 +60,7 @@ impl Misbehavior {
 
 /// The action to take after recording misbehavior.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BanAction {
+pub(crate) enum BanAction {
     /// The score is below the ban threshold.
     Tolerate,
     /// Ban the peer, or only log a warning if it is a manual, local or allowed peer.
@@ -82,14 +82,14 @@ impl Score {
 
 /// Misbehavior scores of connected and recently connected peers.
 #[derive(Debug, Default)]
-pub struct Scores {
+pub(crate) struct Scores {
     scores: HashMap<PeerId, Score>,
 }
 
 impl Scores {
     /// Adds the penalty for `misbehavior` to the score of `peer`. A ban resets the score to zero.
     /// `now` is in milliseconds since any fixed instant.
-    pub fn punish(&mut self, now: u64, peer: PeerId, misbehavior: Misbehavior) -> BanAction {
+    pub(crate) fn punish(&mut self, now: u64, peer: PeerId, misbehavior: Misbehavior) -> BanAction {
         let previous = self.get(now, &peer);
         let now = Duration::from_millis(now);
         if self.scores.len() >= MAX_SCORES && !self.scores.contains_key(&peer) {
@@ -113,7 +113,7 @@ impl Scores {
     }
 
     /// The score of `peer` at `now` (milliseconds), from 0 up to the ban threshold of 100.
-    pub fn get(&self, now: u64, peer: &PeerId) -> f64 {
+    pub(crate) fn get(&self, now: u64, peer: &PeerId) -> f64 {
         let now = Duration::from_millis(now);
         self.scores.get(peer).map_or(0.0, |score| score.at(now))
     }

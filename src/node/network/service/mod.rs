@@ -17,8 +17,8 @@ use libp2p::request_response::{self, InboundRequestId, Message, OutboundFailure,
 use libp2p::swarm::SwarmEvent;
 use libp2p::{PeerId, Swarm, identify};
 use quarry_core::util::log;
-pub(crate) use start::canonical_peer_address;
-pub use start::{check_external_address, check_free, check_peer_address, start};
+pub(crate) use start::{canonical_peer_address, check_external_address, check_peer_address};
+pub use start::{check_free, start};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;

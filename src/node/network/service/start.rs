@@ -236,7 +236,7 @@ fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> 
 ///
 /// # Errors
 /// [`AddressError`] with the input and the reason.
-pub fn check_peer_address(text: &str) -> Result<(), AddressError> {
+pub(crate) fn check_peer_address(text: &str) -> Result<(), AddressError> {
     Route::parse(text).map(drop)
 }
 
@@ -249,7 +249,7 @@ pub(crate) fn canonical_peer_address(text: &str) -> Option<String> {
 ///
 /// # Errors
 /// [`NetworkError::External`] with the input and the reason.
-pub fn check_external_address(text: &str) -> Result<(), NetworkError> {
+pub(crate) fn check_external_address(text: &str) -> Result<(), NetworkError> {
     external_addresses(&[text.to_owned()]).map(drop)
 }
 

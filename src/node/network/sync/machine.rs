@@ -21,7 +21,8 @@ use crate::network::limits::STALL_TIMEOUT;
 
 /// Sizes of the collections in a [`Sync`] that peers can cause to grow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Sizes {
+#[cfg(test)]
+pub(crate) struct Sizes {
     /// Connected peers.
     pub peers: usize,
     /// Requests in flight.
@@ -29,9 +30,9 @@ pub struct Sizes {
     /// Missing blocks in the download window.
     pub wanted: usize,
     /// Bytes of downloaded blocks that have not been submitted yet.
-    pub held_bytes: usize,
+    pub(crate) held_bytes: usize,
     /// Bytes of presync state, excluding state currently held by validation tasks.
-    pub weighing_bytes: usize,
+    pub(crate) weighing_bytes: usize,
 }
 
 /// The headers-first sync state machine. See the [module documentation](super) for its contract.
@@ -240,7 +241,7 @@ impl Sync {
 
     /// Whether block download is active: a connected peer has the missing blocks, and there has
     /// been recent progress.
-    pub fn is_downloading(&self) -> bool {
+    pub(crate) fn is_downloading(&self) -> bool {
         self.blocks.is_active(&self.shared)
     }
 
@@ -287,7 +288,8 @@ impl Sync {
     }
 
     /// Returns the sizes of the internal collections.
-    pub fn sizes(&self) -> Sizes {
+    #[cfg(test)]
+    pub(crate) fn sizes(&self) -> Sizes {
         let peers = self.shared.peers.values();
         Sizes {
             peers: self.shared.peers.len(),
@@ -300,7 +302,7 @@ impl Sync {
 
     /// Returns the chains that could be downloaded. When they change, the caller must supply a new
     /// [`ChainSnapshot`].
-    pub fn candidate_tips(&self) -> CandidateTips {
+    pub(crate) fn candidate_tips(&self) -> CandidateTips {
         let claims = self.shared.peers.values().map(|peer| &peer.claim);
         let claims = claims.filter(|claim| !claim.is_withholding(self.shared.now));
         let mut tips: Vec<_> = claims.flat_map(|claim| claim.tips()).collect();

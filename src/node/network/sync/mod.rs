@@ -42,11 +42,11 @@ mod tests;
 pub(super) use claim::Obstacle;
 pub(super) use downlink::Arrivals;
 pub(super) use downloads::Reconstructing;
-pub use machine::{Sizes, Sync};
+pub use machine::Sync;
 pub(super) use presync::{CheckedHeaders, check_work};
-pub use presync::{HeadersPresync, PresyncError};
+pub(crate) use presync::{HeadersPresync, PresyncError};
 pub(super) use timeouts::Progress;
-pub use types::{
+pub(crate) use types::{
     BlockValidationResult, CandidateTips, ChainSnapshot, HeadersValidationResult, PeerKey,
     PeerStatus, RequestFailure, RequestId, SyncMisbehavior,
 };

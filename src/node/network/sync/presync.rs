@@ -20,8 +20,6 @@ use std::sync::Arc;
 use quarry_core::consensus::{ChainSpec, HeaderChain, RuleError, check_header_context_free};
 use quarry_core::primitives::{BlockHash, BlockHeader, Work, sha256};
 
-use crate::wire::limits::MAX_HEADERS;
-
 /// One commitment bit is stored per this many headers.
 const COMMITMENT_PERIOD: u32 = 64;
 /// Headers buffered during redownload, so that 32 commitments are checked before any is released.
@@ -70,7 +68,7 @@ enum Pass {
 
 /// The reason that a presync was aborted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum PresyncError {
+pub(crate) enum PresyncError {
     /// A header does not connect to the previous one.
     #[error("the headers do not connect to the previous ones")]
     Unconnected,
@@ -87,7 +85,7 @@ pub enum PresyncError {
 
 /// The presync state of a header chain that has not yet proven enough work.
 #[derive(Debug)]
-pub struct HeadersPresync {
+pub(crate) struct HeadersPresync {
     spec: Arc<ChainSpec>,
     salt: [u8; 32],
     min_work: Work,
@@ -102,13 +100,20 @@ pub struct HeadersPresync {
 impl HeadersPresync {
     /// Upper bound on memory use: the commitments, plus the redownload buffer and one response,
     /// doubled to allow for vector growth.
-    pub const MAX_BYTES: usize = 2
-        * (MAX_COMMITMENTS / 8 + (REDOWNLOAD_BUFFER + MAX_HEADERS) * size_of::<BlockHeader>())
+    #[cfg(test)]
+    pub(crate) const MAX_BYTES: usize = 2
+        * (MAX_COMMITMENTS / 8
+            + (REDOWNLOAD_BUFFER + crate::wire::limits::MAX_HEADERS) * size_of::<BlockHeader>())
         + 1_024;
 
     /// Starts a presync of the headers that follow the known block `start`. They may be stored once
     /// their chain work exceeds `min_work`. `salt` must be random and secret.
-    pub fn new(spec: Arc<ChainSpec>, salt: [u8; 32], min_work: Work, start: HeaderChain) -> Self {
+    pub(crate) fn new(
+        spec: Arc<ChainSpec>,
+        salt: [u8; 32],
+        min_work: Work,
+        start: HeaderChain,
+    ) -> Self {
         Self {
             spec,
             salt,
@@ -125,7 +130,7 @@ impl HeadersPresync {
     ///
     /// # Errors
     /// [`PresyncError`], after which the presync must be discarded.
-    pub fn process(
+    pub(crate) fn process(
         &mut self,
         headers: &[BlockHeader],
         now: u64,
@@ -204,12 +209,13 @@ impl HeadersPresync {
 
     /// Whether the work is proven and all headers are released. Later headers can be stored
     /// directly.
-    pub const fn is_done(&self) -> bool {
+    pub(crate) const fn is_done(&self) -> bool {
         matches!(&self.pass, Pass::Redownload { enough: true, .. })
     }
 
     /// Current memory use, in bytes.
-    pub fn bytes(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn bytes(&self) -> usize {
         let held = match &self.pass {
             Pass::Presync => 0,
             Pass::Redownload { held, .. } => held.capacity(),
@@ -219,18 +225,18 @@ impl HeadersPresync {
 
     /// Whether the presync pass has just ended. The redownload must then start even if the last
     /// response was not full.
-    pub fn is_redownload_starting(&self) -> bool {
+    pub(crate) fn is_redownload_starting(&self) -> bool {
         let is_second = matches!(&self.pass, Pass::Redownload { .. });
         is_second && self.end.hash() == self.start.hash()
     }
 
     /// Chain work at the last header of the current pass.
-    pub const fn work(&self) -> Work {
+    pub(crate) const fn work(&self) -> Work {
         self.end.work()
     }
 
     /// The hash after which to request the next headers.
-    pub const fn next(&self) -> BlockHash {
+    pub(crate) const fn next(&self) -> BlockHash {
         self.end.hash()
     }
 
@@ -240,7 +246,7 @@ impl HeadersPresync {
     }
 
     /// Height of the last header of the current pass.
-    pub const fn height(&self) -> u32 {
+    pub(crate) const fn height(&self) -> u32 {
         self.end.height()
     }
 }

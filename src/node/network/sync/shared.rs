@@ -83,6 +83,7 @@ impl HeaderPeer {
         ) && self.presync_heights().is_none()
     }
 
+    #[cfg(test)]
     pub(super) fn presync_bytes(&self) -> usize {
         self.presync.as_ref().map_or(0, |presync| presync.bytes())
     }

@@ -8,15 +8,15 @@ use crate::wire::CompactBlock;
 
 /// Identifies a connected peer. Keys are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PeerKey(pub u64);
+pub(crate) struct PeerKey(pub u64);
 
 /// Links a request action to the event that completes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RequestId(pub u64);
+pub(crate) struct RequestId(pub u64);
 
 /// The best chain that a peer claims to have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PeerStatus {
+pub(crate) struct PeerStatus {
     /// Hash of the tip.
     pub best_hash: BlockHash,
     /// Height of the tip.
@@ -27,18 +27,18 @@ pub struct PeerStatus {
 
 /// The chains that could be chosen as the sync target.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct CandidateTips {
+pub(crate) struct CandidateTips {
     /// Sorted, deduplicated tips that connected peers have claimed or proven, excluding peers that
     /// withhold blocks.
     pub had: Vec<BlockHash>,
     /// Sorted hashes of blocks that no peer delivers. A chain whose first missing block is in this
     /// list is not chosen as the sync target.
-    pub stuck: Vec<BlockHash>,
+    pub(crate) stuck: Vec<BlockHash>,
 }
 
 impl CandidateTips {
     /// Whether a chain is excluded because no peer delivers its first missing block.
-    pub fn is_unavailable(&self, first_missing: impl FnOnce() -> Option<BlockHash>) -> bool {
+    pub(crate) fn is_unavailable(&self, first_missing: impl FnOnce() -> Option<BlockHash>) -> bool {
         // The list is usually empty, which avoids the chain lookup.
         !self.stuck.is_empty() && first_missing().is_some_and(|hash| self.stuck.contains(&hash))
     }
@@ -48,23 +48,23 @@ impl CandidateTips {
 #[derive(Debug, Clone)]
 pub struct ChainSnapshot {
     /// Sequence number. A snapshot older than the latest one received is ignored.
-    pub stamp: u64,
+    pub(crate) stamp: u64,
     /// Height of the active tip.
-    pub tip_height: u32,
+    pub(crate) tip_height: u32,
     /// Hash of the best known header whose chain is not known to be invalid.
     pub best_header: BlockHash,
     /// Height of the best header.
-    pub best_header_height: u32,
+    pub(crate) best_header_height: u32,
     /// Chain work of the best header.
-    pub best_header_work: Work,
+    pub(crate) best_header_work: Work,
     /// Tip of the sync target: our own tip, or the available entry of [`CandidateTips::had`] with
     /// the most work if that is more. The best header can have more work still, if the peer that
     /// sent it has disconnected.
     pub goal: BlockHash,
     /// Height of the sync target.
-    pub goal_height: u32,
+    pub(crate) goal_height: u32,
     /// Chain work of the sync target.
-    pub goal_work: Work,
+    pub(crate) goal_work: Work,
     /// Block locator for headers requests, newest first.
     pub locator: Vec<BlockHash>,
     /// Height and hash of the first missing blocks of the sync target, in chain order.
@@ -140,7 +140,7 @@ pub(crate) enum SyncEvent {
 
 /// The reason that a request failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RequestFailure {
+pub(crate) enum RequestFailure {
     /// No response arrived within the protocol's timeout.
     Timeout,
     /// The peer rate-limited the request. This is not misbehavior.
@@ -153,7 +153,7 @@ pub enum RequestFailure {
 
 /// The result of validating a batch of headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum HeadersValidationResult {
+pub(crate) enum HeadersValidationResult {
     /// The headers are valid. They have been stored, unless they are in presync.
     Accepted,
     /// The parent of the first header is unknown.
@@ -173,7 +173,7 @@ pub enum HeadersValidationResult {
 
 /// The result of validating a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BlockValidationResult {
+pub(crate) enum BlockValidationResult {
     /// The block was stored or already known.
     Accepted,
     /// The block or one of its ancestors violates a consensus rule.
@@ -227,7 +227,7 @@ pub(crate) enum SyncAction {
 
 /// A protocol violation detected during sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SyncMisbehavior {
+pub(crate) enum SyncMisbehavior {
     /// A request timed out.
     Silent,
     /// The peer claims more work than its headers prove.

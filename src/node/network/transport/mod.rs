@@ -33,11 +33,12 @@ use failure::TcpError;
 use muxer::Yamux;
 
 pub(super) use bandwidth::Bandwidth;
-pub use bandwidth::ByteCounts;
+pub(crate) use bandwidth::ByteCounts;
 pub(super) use failure::{is_handshake_cut, short_reason, why_unreachable};
 pub(super) use handshakes::Handshakes;
 pub(super) use psk::NetworkKey;
-pub use psk::{NetworkKeyError, check_network_key, create_network_key};
+pub(crate) use psk::NetworkKeyError;
+pub use psk::{check_network_key, create_network_key};
 pub(super) use shaping::Shaper;
 
 /// Builds the transport. Must be called inside a tokio runtime.

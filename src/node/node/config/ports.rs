@@ -90,7 +90,7 @@ pub struct ListenAtError(String);
 impl ListenAt {
     /// Resolves an additional P2P listen address. Without its own port, it uses the port of the
     /// primary address, `first`.
-    pub fn resolve_secondary(self, first: SocketAddr) -> SocketAddr {
+    pub(crate) fn resolve_secondary(self, first: SocketAddr) -> SocketAddr {
         let ip = self.ip.unwrap_or(Service::P2p.default_ip());
         SocketAddr::new(ip, self.port.unwrap_or(first.port()))
     }
@@ -189,13 +189,13 @@ pub enum PortError {
 
 /// A bound TCP listener.
 #[derive(Debug)]
-pub struct Bound {
+pub(crate) struct Bound {
     /// The listening socket.
     pub listener: TcpListener,
     /// The socket's local address.
     pub address: SocketAddr,
     /// The default port, if it was busy and a fallback port was bound instead.
-    pub instead_of: Option<u16>,
+    pub(crate) instead_of: Option<u16>,
 }
 
 /// Binds the TCP listener of a service. Without an explicit port, it also skips ports for which

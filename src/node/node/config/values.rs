@@ -52,7 +52,7 @@ pub(super) fn some<'de, D: Deserializer<'de>, T: FromStr<Err: Display>>(
 
 /// Reads the value of a flag that may be repeated: an array, or one value. Strings are split at
 /// `DELIMITER`, as the flag's value is.
-pub fn list<'de, const DELIMITER: char, D: Deserializer<'de>, T: FromStr<Err: Display>>(
+pub(super) fn list<'de, const DELIMITER: char, D: Deserializer<'de>, T: FromStr<Err: Display>>(
     deserializer: D,
 ) -> Result<Option<Vec<T>>, D::Error> {
     let values = match Value::deserialize(deserializer)? {

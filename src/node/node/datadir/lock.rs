@@ -23,7 +23,7 @@ pub(crate) struct DatabaseLock {
 
 impl DatabaseLock {
     /// Locks the database in `path`. Returns `None` if another process holds the lock.
-    pub fn acquire(path: &Path) -> io::Result<Option<Self>> {
+    pub(crate) fn acquire(path: &Path) -> io::Result<Option<Self>> {
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(false);
         let file = options.open(path.join("LOCK"))?;

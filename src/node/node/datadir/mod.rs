@@ -136,7 +136,7 @@ impl DataDir {
 
     /// Returns the subdirectories that hold a chain of a custom (not built-in) network, sorted by
     /// name.
-    pub fn custom_networks(&self) -> Vec<NetworkDir> {
+    pub(crate) fn custom_networks(&self) -> Vec<NetworkDir> {
         let is_built_in = |path: &Path| path.ends_with("dev") || path.ends_with("regtest");
         let is_custom = |it: &NetworkDir| it.0.parent() == Some(&self.0) && !is_built_in(&it.0);
         let chains = self.networks().filter(|it| is_custom(it) && it.has_chain());
@@ -211,7 +211,7 @@ impl NetworkDir {
     ///
     /// # Errors
     /// [`ChainChoiceError`] if the database is missing or corrupt.
-    pub fn stored_spec(&self) -> Result<ChainSpec, ChainChoiceError> {
+    pub(crate) fn stored_spec(&self) -> Result<ChainSpec, ChainChoiceError> {
         read_spec(&self.database())
     }
 
@@ -265,7 +265,7 @@ impl NetworkDir {
     }
 
     /// Returns the path of `node.json`, through which commands find the running node.
-    pub fn node_file(&self) -> PathBuf {
+    pub(crate) fn node_file(&self) -> PathBuf {
         self.0.join("node.json")
     }
 

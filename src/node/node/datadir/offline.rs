@@ -7,7 +7,7 @@
 use std::sync::atomic::AtomicBool;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::primitives::{Block, BlockHash, Coin, OutPoint, PubkeyHash};
+use quarry_core::primitives::{Block, BlockHash, PubkeyHash};
 
 use super::NetworkDir;
 use super::open::{self, OpenError};
@@ -133,22 +133,6 @@ impl OfflineChain {
     /// A database read error.
     pub fn raw_block(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
         self.reader().raw_block(hash)
-    }
-
-    /// Returns the UTXOs of an address.
-    ///
-    /// # Errors
-    /// A database read error.
-    pub fn address_coins(&self, hash: &PubkeyHash) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
-        self.reader().address_coins(hash)
-    }
-
-    /// Returns true if an address has ever received coins on the active chain.
-    ///
-    /// # Errors
-    /// A database read error.
-    pub fn is_used(&self, hash: &PubkeyHash) -> Result<bool, StorageError> {
-        self.reader().has_history(hash)
     }
 
     /// Returns true if the block's header is in the block index.

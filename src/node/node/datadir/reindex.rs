@@ -109,7 +109,7 @@ impl NetworkDir {
     }
 
     /// Returns the path of the temporary copy that RocksDB repairs for `reindex --salvage`.
-    pub fn salvage(&self) -> PathBuf {
+    pub(crate) fn salvage(&self) -> PathBuf {
         self.path().join("db.salvage")
     }
 
@@ -148,7 +148,7 @@ impl NetworkDir {
 
     /// Returns true if the database has data files but no `CURRENT` file. RocksDB would then create
     /// a new database instead of opening the old one.
-    pub fn has_lost_database(&self) -> bool {
+    pub(crate) fn has_lost_database(&self) -> bool {
         // The order avoids a race with a process that is creating the database: it writes CURRENT
         // before any data file.
         has_data_files(&self.database()) && !self.database().join("CURRENT").exists()

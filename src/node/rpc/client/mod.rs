@@ -231,7 +231,6 @@ impl Client {
     }
 
     /// Like [`call`](Self::call), but fails with [`ClientError::Timeout`] after `timeout`.
-    #[doc(hidden)]
     pub fn call_within(
         &self,
         method: &str,
@@ -250,7 +249,6 @@ impl Client {
     }
 
     /// Like [`get`](Self::get), but fails with [`ClientError::Timeout`] after `timeout`.
-    #[doc(hidden)]
     pub fn get_within<T: DeserializeOwned>(
         &self,
         method: &str,
@@ -262,7 +260,6 @@ impl Client {
 
     /// Deserializes a result of [`call`](Self::call), for a caller that also needs the JSON exactly
     /// as the node sent it.
-    #[doc(hidden)]
     pub fn parse<T: DeserializeOwned>(
         &self,
         method: &str,
@@ -277,7 +274,6 @@ impl Client {
     }
 
     /// Like [`get`](Self::get), for one call with each of `params`, in a single request.
-    #[doc(hidden)]
     pub fn get_each<T: DeserializeOwned>(
         &self,
         method: &str,

@@ -9,7 +9,7 @@ use quarry_core::os::files::{Readers, write_atomic};
 use serde::{Deserialize, Serialize};
 
 /// Name of the node file in the network's data directory.
-pub const NODE_FILE: &str = "node.json";
+pub(crate) const NODE_FILE: &str = "node.json";
 
 /// Identifies the directory in which `node.json` was written, so that commands run on a copy of the
 /// data directory do not reach the original's node.

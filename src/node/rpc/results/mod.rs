@@ -39,7 +39,8 @@ pub use transaction::{
     DecodedInput, DecodedTransaction, GetRawTransaction, OutputValue, SignRawTransaction,
 };
 pub(crate) use transaction::{DecodedOutput, Prevout, ScriptPubKey, ScriptSig, SigningError};
-pub use utxo::{GetTxOut, ScanTxOutSet, ScannedUtxo};
+pub(crate) use utxo::ScannedUtxo;
+pub use utxo::{GetTxOut, ScanTxOutSet};
 pub(crate) use wallet::WalletBalances;
 pub use wallet::{
     Direction, GetAddressBalance, GetBalances, GetWalletBalance, ListPayments, MergeOutputs,

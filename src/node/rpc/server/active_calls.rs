@@ -13,7 +13,7 @@ struct Calls {
 
 /// The RPC calls in flight. Clones share the same registry.
 #[derive(Debug, Clone, Default)]
-pub struct ActiveCalls(Arc<Mutex<Calls>>);
+pub(crate) struct ActiveCalls(Arc<Mutex<Calls>>);
 
 /// Guard that keeps a call registered until it is dropped.
 pub(crate) struct ActiveCall {

@@ -13,7 +13,7 @@ use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 /// Name of the cookie file in the network's data directory.
-pub const COOKIE_FILE: &str = ".cookie";
+pub(crate) const COOKIE_FILE: &str = ".cookie";
 /// The user name that precedes the secret.
 const USER: &str = "__cookie__";
 /// Maximum number of bytes read from a cookie file.
@@ -47,7 +47,7 @@ pub enum CookieError {
 ///
 /// # Security
 /// The secret is zeroized on drop and omitted from `Debug` output.
-pub struct Cookie {
+pub(crate) struct Cookie {
     path: PathBuf,
     /// `user:secret`, as stored in the file.
     text: Zeroizing<String>,
@@ -67,7 +67,7 @@ impl Cookie {
     ///
     /// # Errors
     /// [`CookieError`]. Nothing is written if the path exists and is not a regular file.
-    pub fn create(dir: &Path) -> Result<Self, CookieError> {
+    pub(crate) fn create(dir: &Path) -> Result<Self, CookieError> {
         let path = dir.join(COOKIE_FILE);
         let failed = |action, source| CookieError::Io {
             action,
@@ -93,7 +93,7 @@ impl Cookie {
     ///
     /// # Errors
     /// The file cannot be read.
-    pub fn read(dir: &Path) -> io::Result<Zeroizing<String>> {
+    pub(crate) fn read(dir: &Path) -> io::Result<Zeroizing<String>> {
         use std::io::Read;
         let mut text = Zeroizing::new(String::new());
         File::open(dir.join(COOKIE_FILE))?
@@ -113,7 +113,7 @@ impl Cookie {
     }
 
     /// Removes the cookie file, unless another node has replaced it since.
-    pub fn remove(&self) {
+    pub(crate) fn remove(&self) {
         let dir = self.path.parent().unwrap_or(Path::new("."));
         if Self::read(dir).is_ok_and(|text| text == self.text) {
             // A leftover cookie grants no access, so failure is harmless.

@@ -40,7 +40,7 @@ use crate::rpc::context::RpcContext;
 use crate::rpc::schema::openrpc::openrpc;
 
 /// Maximum request body size in bytes. Fits the largest block that a chain spec allows, in hex.
-pub const MAX_BODY: usize = 10 << 20;
+pub(crate) const MAX_BODY: usize = 10 << 20;
 /// Maximum concurrent connections.
 pub(crate) const MAX_CONNECTIONS: usize = 128;
 /// Total request permits. A request takes one, plus one per [`BYTES_PER_PERMIT`] of body, because
@@ -68,9 +68,9 @@ static OPENRPC_JSON: LazyLock<String> = LazyLock::new(|| openrpc().to_string());
 
 /// RPC server settings.
 #[derive(Debug, Default)]
-pub struct RpcConfig {
+pub(crate) struct RpcConfig {
     /// Host names accepted in browser requests, in addition to `localhost` and IP addresses.
-    pub allowed_hosts: Vec<String>,
+    pub(crate) allowed_hosts: Vec<String>,
     /// Users who may authenticate with a password instead of the cookie.
     pub users: Vec<RpcUser>,
 }

@@ -51,30 +51,30 @@ pub(crate) struct Node {
 
 impl Node {
     /// A node with an unencrypted default wallet.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let node = Self::without_wallet();
         Wallet::create(node.dir.path().join("wallet.json"), None).expect("empty directory");
         node
     }
 
-    pub fn without_wallet() -> Self {
+    pub(crate) fn without_wallet() -> Self {
         Self::start(TestChain::new(), Vec::new(), false)
     }
 
     /// A node without a wallet that accepts these RPC users.
-    pub fn with_users(users: Vec<RpcUser>) -> Self {
+    pub(crate) fn with_users(users: Vec<RpcUser>) -> Self {
         Self::start(TestChain::new(), users, false)
     }
 
     /// A node on the real regtest chain, with a default wallet and a paused miner.
-    pub fn regtest() -> Self {
+    pub(crate) fn regtest() -> Self {
         let node = Self::start(TestChain::with_spec(ChainSpec::regtest()), Vec::new(), true);
         Wallet::create(node.dir.path().join("wallet.json"), None).expect("empty directory");
         node
     }
 
     /// A node with a default wallet, on a chain with the maturity and the retargeting of `dev`.
-    pub fn like_dev() -> Self {
+    pub(crate) fn like_dev() -> Self {
         let spec = ChainSpec {
             name: "unit".into(),
             coinbase_maturity: 1,
@@ -148,7 +148,7 @@ impl Node {
     }
 
     /// A valid `Authorization` header line.
-    pub fn authorization(&self) -> String {
+    pub(crate) fn authorization(&self) -> String {
         let text = Cookie::read(self.dir.path()).expect("cookie written at startup");
         format!(
             "Authorization: Basic {}\r\n",
@@ -157,12 +157,12 @@ impl Node {
     }
 
     /// POSTs a body to `/` with valid headers.
-    pub fn post(&self, body: impl AsRef<[u8]>) -> Response {
+    pub(crate) fn post(&self, body: impl AsRef<[u8]>) -> Response {
         self.post_to("/", body)
     }
 
     /// POSTs a body to `path` with valid headers.
-    pub fn post_to(&self, path: &str, body: impl AsRef<[u8]>) -> Response {
+    pub(crate) fn post_to(&self, path: &str, body: impl AsRef<[u8]>) -> Response {
         let body = body.as_ref();
         let head = format!(
             "POST {path} HTTP/1.1\r\nHost: {}\r\n{}Content-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
@@ -174,12 +174,12 @@ impl Node {
     }
 
     /// Sends one JSON-RPC 2.0 request and returns the response object.
-    pub fn request(&self, method: &str, params: Value) -> Value {
+    pub(crate) fn request(&self, method: &str, params: Value) -> Value {
         self.request_at("/", method, params)
     }
 
     /// Like `request`, but to a path that may select a wallet.
-    pub fn request_at(&self, path: &str, method: &str, params: Value) -> Value {
+    pub(crate) fn request_at(&self, path: &str, method: &str, params: Value) -> Value {
         let body = json!({ "jsonrpc": "2.0", "id": 7, "method": method, "params": params });
         let response = self.post_to(path, body.to_string());
         assert_eq!(response.status, 200, "{method}: {response:?}");
@@ -189,14 +189,14 @@ impl Node {
     }
 
     /// The result of a call that must succeed.
-    pub fn call(&self, method: &str, params: Value) -> Value {
+    pub(crate) fn call(&self, method: &str, params: Value) -> Value {
         let mut response = self.request(method, params);
         assert_eq!(response.get("error"), None, "{method}");
         response["result"].take()
     }
 
     /// The error code of a call that must fail.
-    pub fn code(&self, method: &str, params: Value) -> i64 {
+    pub(crate) fn code(&self, method: &str, params: Value) -> i64 {
         let response = self.request(method, params);
         response["error"]["code"]
             .as_i64()

@@ -11,7 +11,7 @@ use crate::storage::error::StorageError;
 use crate::storage::keys::{self, column};
 
 /// An address history entry: `(height, index in block, txid)`.
-pub type HistoryEntry = (u32, u32, Txid);
+pub(crate) type HistoryEntry = (u32, u32, Txid);
 
 /// Deleted entries that a seek of [`Store::history_filter`] may step over. A lost branch can leave
 /// millions in a row.
@@ -50,12 +50,15 @@ impl Store {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn address_coins(&self, hash: &PubkeyHash) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
+    pub(crate) fn address_coins(
+        &self,
+        hash: &PubkeyHash,
+    ) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
         self.each_address_coin(hash).collect()
     }
 
     /// Iterates over the UTXOs of an address, ordered by outpoint.
-    pub fn each_address_coin(
+    pub(crate) fn each_address_coin(
         &self,
         hash: &PubkeyHash,
     ) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> + use<'_> {
@@ -73,7 +76,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn history_since(
+    pub(crate) fn history_since(
         &self,
         hash: &PubkeyHash,
         height: u32,
@@ -100,7 +103,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn history_before(
+    pub(crate) fn history_before(
         &self,
         hash: &PubkeyHash,
         before: Option<(u32, u32)>,
@@ -130,7 +133,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
+    pub(crate) fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
         let first = keys::address_history(hash, 0, 0);
         let start = IteratorMode::From(&first, Direction::Forward);
         let mut entries = self.address_entries(column::ADDRESS_HISTORY, hash, start);

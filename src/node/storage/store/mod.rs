@@ -12,14 +12,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 pub(crate) use active_blocks::StoredBlock;
-pub use addresses::HistoryEntry;
+pub(crate) use addresses::HistoryEntry;
 use quarry_core::os::files::needs_sync;
 use quarry_core::primitives::{
     Block, BlockHash, BlockUndo, ChainId, Coin, CoinStats, Decode, OutPoint, PubkeyHash, RawBlock,
     Transaction, Txid,
 };
 use quarry_core::util::log;
-pub use repair::{Difference, Identity, Scan};
+pub(crate) use repair::{Difference, Scan};
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
     FlushOptions, IterateBounds, IteratorMode, PrefixRange, ReadOptions, WriteBatch, WriteOptions,
@@ -35,7 +35,7 @@ use super::options::{WriteBuffers, column_options, database_options, shared_cach
 use super::records::{HeaderRecord, TransactionRecord, decode_header, decode_stats};
 
 /// Version of the database schema described in the [`storage`](crate::storage) documentation.
-pub const SCHEMA_VERSION: u32 = 5;
+pub(crate) const SCHEMA_VERSION: u32 = 5;
 /// The earliest version that [`Store::open`] upgrades. Its entries have the same formats.
 pub(crate) const UPGRADABLE_SCHEMA: u32 = 3;
 
@@ -321,7 +321,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the database cannot be read or written.
-    pub fn raw_body(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
+    pub(crate) fn raw_body(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
         self.get_by_block(column::BODIES, hash)
     }
 
@@ -389,7 +389,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn body_transaction(
+    pub(crate) fn body_transaction(
         &self,
         hash: &BlockHash,
         index: usize,
@@ -423,7 +423,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn body_hashed(
+    pub(crate) fn body_hashed(
         &self,
         hash: &BlockHash,
     ) -> Result<Option<(Block, Vec<Txid>, usize)>, StorageError> {
@@ -493,7 +493,7 @@ impl Store {
     }
 
     /// Iterates over the UTXO set.
-    pub fn all_coins(&self) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
+    pub(crate) fn all_coins(&self) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
         self.coins_of(self.snapshot())
     }
 

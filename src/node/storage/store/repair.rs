@@ -24,7 +24,7 @@ const DERIVED: [&str; 6] = [
 
 /// The identity records of a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Identity {
+pub(crate) struct Identity {
     /// The schema version. `None` if the database was never written.
     pub schema: Option<u32>,
     /// The chain ID, if stored.
@@ -42,7 +42,7 @@ pub struct Scan {
     /// mismatches if the scan verifies checksums.
     pub unreadable: u64,
     /// The message of the first failure.
-    pub first_error: Option<String>,
+    pub(crate) first_error: Option<String>,
 }
 
 /// An entry that differs between two databases of the same chain.
@@ -62,7 +62,7 @@ impl Store {
     ///
     /// # Errors
     /// RocksDB's error if the database cannot be opened.
-    pub fn open_read_only(path: &Path) -> Result<Self, StorageError> {
+    pub(crate) fn open_read_only(path: &Path) -> Result<Self, StorageError> {
         let mut options = database_options();
         options.create_if_missing(false);
         options.create_missing_column_families(false);
@@ -79,7 +79,7 @@ impl Store {
     ///
     /// # Errors
     /// RocksDB's error if the repair fails.
-    pub fn open_repaired(path: &Path) -> Result<Self, StorageError> {
+    pub(crate) fn open_repaired(path: &Path) -> Result<Self, StorageError> {
         let options = database_options();
         let open = || {
             let columns =
@@ -106,7 +106,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn identity(&self) -> Result<Identity, StorageError> {
+    pub(crate) fn identity(&self) -> Result<Identity, StorageError> {
         let schema = self.get(column::META, meta::SCHEMA)?;
         let schema = schema
             .and_then(|bytes| bytes.try_into().ok())
@@ -140,7 +140,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn address_coin(
+    pub(crate) fn address_coin(
         &self,
         hash: &PubkeyHash,
         outpoint: &OutPoint,
@@ -155,7 +155,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn has_history(
+    pub(crate) fn has_history(
         &self,
         hash: &PubkeyHash,
         height: u32,
@@ -170,7 +170,7 @@ impl Store {
     /// Whether the creation of the database in `path` was interrupted before all column families
     /// existed. Such a database holds no data.
     #[must_use]
-    pub fn lacks_columns(path: &Path) -> bool {
+    pub(crate) fn lacks_columns(path: &Path) -> bool {
         let Ok(existing) = DB::list_cf(&database_options(), path) else {
             return false;
         };
@@ -186,7 +186,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub fn is_blank(&self) -> Result<bool, StorageError> {
+    pub(crate) fn is_blank(&self) -> Result<bool, StorageError> {
         let is_empty = |name| {
             let mut entries = self.db.iterator_cf(self.column(name), IteratorMode::Start);
             entries.next().is_none()
@@ -197,7 +197,9 @@ impl Store {
     }
 
     /// Iterates over the height index.
-    pub fn all_heights(&self) -> impl Iterator<Item = Result<(u32, BlockHash), StorageError>> {
+    pub(crate) fn all_heights(
+        &self,
+    ) -> impl Iterator<Item = Result<(u32, BlockHash), StorageError>> {
         self.parsed_entries(column::HEIGHTS, |key, value| {
             let height = u32::from_be_bytes(key.try_into().ok()?);
             Some(Ok((height, BlockHash::from_bytes(value.try_into().ok()?))))
@@ -205,12 +207,12 @@ impl Store {
     }
 
     /// Iterates over the hashes of the blocks that have undo data.
-    pub fn all_undo(&self) -> impl Iterator<Item = Result<BlockHash, StorageError>> {
+    pub(crate) fn all_undo(&self) -> impl Iterator<Item = Result<BlockHash, StorageError>> {
         self.parsed_entries(column::UNDO, |key, _| keys::parse_block(key).map(Ok))
     }
 
     /// Iterates over the transaction index.
-    pub fn all_transactions(
+    pub(crate) fn all_transactions(
         &self,
     ) -> impl Iterator<Item = Result<(Txid, TransactionRecord), StorageError>> {
         self.parsed_entries(column::TRANSACTIONS, |key, value| {
@@ -224,7 +226,7 @@ impl Store {
     }
 
     /// Iterates over the history entries of all addresses.
-    pub fn all_history(
+    pub(crate) fn all_history(
         &self,
     ) -> impl Iterator<Item = Result<(PubkeyHash, HistoryEntry), StorageError>> {
         self.parsed_entries(column::ADDRESS_HISTORY, |key, value| {
@@ -234,7 +236,7 @@ impl Store {
     }
 
     /// Iterates over the UTXO entries of all addresses.
-    pub fn all_address_coins(
+    pub(crate) fn all_address_coins(
         &self,
     ) -> impl Iterator<Item = Result<(PubkeyHash, OutPoint, Coin), StorageError>> {
         self.parsed_entries(column::ADDRESS_COINS, |key, value| {
@@ -264,7 +266,10 @@ impl Store {
     }
 
     /// Visits every readable header in hash order, passing `None` for a corrupt record.
-    pub fn scan_headers(&self, visit: &mut dyn FnMut(BlockHash, Option<HeaderRecord>)) -> Scan {
+    pub(crate) fn scan_headers(
+        &self,
+        visit: &mut dyn FnMut(BlockHash, Option<HeaderRecord>),
+    ) -> Scan {
         self.scan(column::HEADERS, &mut |key, entry| {
             let Ok(hash) = <[u8; 32]>::try_from(key) else {
                 return;
@@ -275,7 +280,7 @@ impl Store {
     }
 
     /// Visits every readable entry of the height index, lowest first.
-    pub fn scan_heights(&self, visit: &mut dyn FnMut(u32, BlockHash)) -> Scan {
+    pub(crate) fn scan_heights(&self, visit: &mut dyn FnMut(u32, BlockHash)) -> Scan {
         self.scan(column::HEIGHTS, &mut |key, entry| {
             let value = checksum::verify(column::HEIGHTS, key, entry).unwrap_or(entry);
             if let (Ok(height), Ok(hash)) = (key.try_into(), value.try_into()) {
@@ -285,7 +290,7 @@ impl Store {
     }
 
     /// Visits the height and hash of every readable body, which requires reading them all.
-    pub fn scan_bodies(&self, visit: &mut dyn FnMut(u32, BlockHash)) {
+    pub(crate) fn scan_bodies(&self, visit: &mut dyn FnMut(u32, BlockHash)) {
         self.scan(column::BODIES, &mut |key, _| {
             let height = key.first_chunk().map(|height| u32::from_be_bytes(*height));
             if let (Some(height), Some(hash)) = (height, keys::parse_block(key)) {
@@ -296,7 +301,7 @@ impl Store {
 
     /// Returns a serialized block if it is readable and starts with the header of `hash`. The
     /// caller must validate the rest.
-    pub fn salvage_body(&self, height: u32, hash: &BlockHash) -> Option<Vec<u8>> {
+    pub(crate) fn salvage_body(&self, height: u32, hash: &BlockHash) -> Option<Vec<u8>> {
         let key = keys::block(height, hash);
         let entry = self.db.get_cf(self.column(column::BODIES), key).ok()??;
         let value = checksum::verify(column::BODIES, &key, &entry).unwrap_or(&entry);
@@ -306,7 +311,10 @@ impl Store {
 
     /// Scans every column family, verifying both RocksDB's checksums and the per-value ones, and
     /// returns the result for each. Calls `progress` before each column family.
-    pub fn scan_all(&self, progress: &mut dyn FnMut(&'static str)) -> Vec<(&'static str, Scan)> {
+    pub(crate) fn scan_all(
+        &self,
+        progress: &mut dyn FnMut(&'static str),
+    ) -> Vec<(&'static str, Scan)> {
         let columns = column::ALL.iter();
         columns
             .map(|name| {
@@ -367,7 +375,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails on the first unreadable entry, so both databases must be fully readable.
-    pub fn differences(
+    pub(crate) fn differences(
         &self,
         expected: &Self,
         max: usize,

@@ -11,7 +11,7 @@ use quarry_core::keys::SecretKey;
 use quarry_core::primitives::{PubkeyHash, unix_now};
 
 use super::account::{Account, AddressRecord, gap_limit};
-use super::hd::{self, Branch, GAP_LIMIT, INDEX_END, LOOKAHEAD};
+use super::hd::{self, Branch, INDEX_END, LOOKAHEAD};
 use super::secrets::Unlocked;
 use crate::wallet::descriptor::{DerivedKey, Descriptor, KeyOrigin};
 use crate::wallet::error::WalletError;
@@ -23,7 +23,7 @@ use crate::wallet::wallet::Wallet;
 
 /// The derivation state of one coin type: next indexes and imported ranges.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct AddressRanges {
+pub(crate) struct AddressRanges {
     /// The next index of the receiving branch.
     pub external: u32,
     /// The next index of the change branch.
@@ -73,22 +73,15 @@ impl Wallet {
 
     /// Returns the coin types for which the wallet has an account or an imported descriptor.
     #[must_use]
-    pub fn coin_types(&self) -> BTreeSet<u32> {
+    pub(crate) fn coin_types(&self) -> BTreeSet<u32> {
         let accounts = self.file.accounts.iter().map(|account| account.coin_type);
         let imports = self.file.imports.iter().map(|import| import.coin_type);
         accounts.chain(imports).collect()
     }
 
-    /// Returns the next [`GAP_LIMIT`] unrevealed addresses of each branch, which another copy of
-    /// the wallet may already have revealed. Imported ranges are excluded, because all their
-    /// addresses already belong to the wallet.
-    #[must_use]
-    pub fn lookahead(&self, coin_type: u32) -> Vec<PubkeyHash> {
-        self.unrevealed(coin_type, GAP_LIMIT, None)
-    }
-
     /// Returns the next `count` unrevealed addresses of each branch, except those that were among
-    /// the next `count` at the time `before`.
+    /// the next `count` at the time `before`. Another copy of the wallet may already have revealed them.
+    /// Imported ranges are excluded, because all their addresses already belong to the wallet.
     pub(crate) fn unrevealed(
         &self,
         coin_type: u32,
@@ -113,7 +106,11 @@ impl Wallet {
     ///
     /// # Errors
     /// Fails if the wallet file cannot be written.
-    pub fn mark_used(&mut self, coin_type: u32, paid: &[PubkeyHash]) -> Result<bool, WalletError> {
+    pub(crate) fn mark_used(
+        &mut self,
+        coin_type: u32,
+        paid: &[PubkeyHash],
+    ) -> Result<bool, WalletError> {
         let before = self.address_index.len();
         let imports: Vec<(usize, u32)> = paid
             .iter()
@@ -172,7 +169,7 @@ impl Wallet {
     ///
     /// # Errors
     /// [`WalletError::Derivation`].
-    pub fn undiscovered(
+    pub(crate) fn undiscovered(
         &self,
         coin_type: u32,
         mut is_used: impl FnMut(&PubkeyHash) -> bool,
@@ -203,7 +200,7 @@ impl Wallet {
 
     /// Returns every public key hash that the wallet watches for a coin type, revealed or not. The
     /// result is unordered and may contain duplicates.
-    pub fn watched(&self, coin_type: u32) -> impl Iterator<Item = PubkeyHash> {
+    pub(crate) fn watched(&self, coin_type: u32) -> impl Iterator<Item = PubkeyHash> {
         self.address_index
             .iter()
             .filter(move |(_, location)| self.coin_type_of(**location) == Some(coin_type))
@@ -257,7 +254,7 @@ impl Wallet {
 
     /// Returns whether the address is in an imported range of this coin type but not yet revealed.
     #[must_use]
-    pub fn is_unrevealed(&self, coin_type: u32, hash: &PubkeyHash) -> bool {
+    pub(crate) fn is_unrevealed(&self, coin_type: u32, hash: &PubkeyHash) -> bool {
         match self.locate(coin_type, hash) {
             Some(AddressLocation::Import { import, index }) => {
                 self.is_unrevealed_import(import, index)
@@ -268,7 +265,7 @@ impl Wallet {
 
     /// Returns the next index of each branch and the range of each import, for a coin type.
     #[must_use]
-    pub fn address_ranges(&self, coin_type: u32) -> AddressRanges {
+    pub(crate) fn address_ranges(&self, coin_type: u32) -> AddressRanges {
         let account = self.file.account(coin_type);
         let next = |branch| account.map_or(0, |account| account.next(branch));
         let imports = self.file.imports.iter();
@@ -283,14 +280,14 @@ impl Wallet {
     /// Returns the public key and key origin of a wallet address, or `None` if only its hash is
     /// known.
     #[must_use]
-    pub fn public_key(&self, hash: &PubkeyHash) -> Option<DerivedKey> {
+    pub(crate) fn public_key(&self, hash: &PubkeyHash) -> Option<DerivedKey> {
         let (descriptor, index) = self.descriptor_of(hash)?;
         descriptor.public_key(index)
     }
 
     /// Returns the public descriptor that a wallet address derives from, and the address's index.
     #[must_use]
-    pub fn descriptor_of(&self, hash: &PubkeyHash) -> Option<(Descriptor, u32)> {
+    pub(crate) fn descriptor_of(&self, hash: &PubkeyHash) -> Option<(Descriptor, u32)> {
         let (source, index) = self.source_of(hash)?;
         Some((self.descriptor(source)?, index))
     }
@@ -298,7 +295,7 @@ impl Wallet {
     /// Like [`descriptor_of`](Self::descriptor_of), but does not parse the descriptor, which is
     /// faster for bulk lookups.
     #[must_use]
-    pub fn source_of(&self, hash: &PubkeyHash) -> Option<(Source, u32)> {
+    pub(crate) fn source_of(&self, hash: &PubkeyHash) -> Option<(Source, u32)> {
         match self.address_index.get(hash)? {
             AddressLocation::Phrase { account, address } => {
                 let known = self.file.accounts.get(account)?;
@@ -312,7 +309,7 @@ impl Wallet {
 
     /// Returns the public descriptor identified by `source`.
     #[must_use]
-    pub fn descriptor(&self, source: Source) -> Option<Descriptor> {
+    pub(crate) fn descriptor(&self, source: Source) -> Option<Descriptor> {
         match source {
             Source::Phrase { account, branch } => {
                 self.branch_descriptor(self.file.accounts.get(account)?, branch)
@@ -326,7 +323,10 @@ impl Wallet {
     /// # Errors
     /// [`WalletError::Locked`], [`WalletError::WatchOnly`], or [`WalletError::Corrupt`] if the
     /// derived key does not match the address.
-    pub fn secret_key_for(&self, hash: &PubkeyHash) -> Result<Option<SecretKey>, WalletError> {
+    pub(crate) fn secret_key_for(
+        &self,
+        hash: &PubkeyHash,
+    ) -> Result<Option<SecretKey>, WalletError> {
         let Some(location) = self.address_index.get(hash) else {
             return Ok(None);
         };
@@ -365,7 +365,7 @@ impl Wallet {
     ///
     /// # Errors
     /// [`WalletError::Locked`], [`WalletError::WatchOnly`].
-    pub fn secret_key_at(
+    pub(crate) fn secret_key_at(
         &self,
         origin: &KeyOrigin,
         hash: &PubkeyHash,
@@ -499,7 +499,7 @@ impl Wallet {
 
     /// Returns the revealed HD change addresses, newest first. The result is empty if an imported
     /// descriptor supplies change addresses.
-    pub fn newest_change(&self, coin_type: u32) -> impl Iterator<Item = PubkeyHash> {
+    pub(crate) fn newest_change(&self, coin_type: u32) -> impl Iterator<Item = PubkeyHash> {
         let is_imported = self.file.next_import(coin_type, Branch::Change).is_some();
         let accounts = self.file.accounts.iter();
         accounts
@@ -590,7 +590,7 @@ pub struct OwnedAddress {
     /// When the address was revealed, or its imported descriptor's birth time, in Unix seconds.
     pub created: u64,
     /// Whether the address comes from an imported descriptor rather than the recovery phrase.
-    pub is_imported: bool,
+    pub(crate) is_imported: bool,
 }
 
 impl OwnedAddress {

@@ -13,13 +13,13 @@ use crate::wallet::wallet::Wallet;
 
 /// Maximum number of indexes that one import may add to a range. Each takes about 50 µs to derive
 /// whenever the wallet is opened, so this many take one or two seconds.
-pub const MAX_IMPORT_RANGE: u32 = 20_000;
+pub(crate) const MAX_IMPORT_RANGE: u32 = 20_000;
 
 /// A request to import a descriptor.
 #[derive(Debug, Clone)]
 pub struct Import {
     /// The descriptor. It must contain private keys unless the wallet is watch-only.
-    pub descriptor: Descriptor,
+    pub(crate) descriptor: Descriptor,
     /// The half-open index range; ignored for an unranged descriptor.
     pub range: (u32, u32),
     /// The next index to reveal; defaults to the start of the range.
@@ -34,9 +34,9 @@ pub struct Import {
 
 /// A wallet descriptor and its state, as reported by `listdescriptors`.
 #[derive(Debug, Clone)]
-pub struct ListedDescriptor {
+pub(crate) struct ListedDescriptor {
     /// The descriptor.
-    pub descriptor: Descriptor,
+    pub(crate) descriptor: Descriptor,
     /// The half-open index range.
     pub range: (u32, u32),
     /// The next index to reveal.
@@ -92,7 +92,7 @@ impl Wallet {
     /// # Errors
     /// If `private` is set: [`WalletError::Locked`], [`WalletError::WatchOnly`],
     /// [`WalletError::Corrupt`].
-    pub fn descriptors(
+    pub(crate) fn descriptors(
         &self,
         coin_type: u32,
         private: bool,
@@ -198,7 +198,7 @@ impl Wallet {
     /// Returns the addresses appended to a coin type's imported ranges since `before`. Returns
     /// `None` if the imports changed in another way, such as a new descriptor or an earlier start.
     #[must_use]
-    pub fn imported_since(
+    pub(crate) fn imported_since(
         &self,
         coin_type: u32,
         before: &AddressRanges,
@@ -224,7 +224,7 @@ impl Wallet {
     ///
     /// # Errors
     /// Fails if the wallet file cannot be written.
-    pub fn discover_imported(
+    pub(crate) fn discover_imported(
         &mut self,
         coin_type: u32,
         mut is_used: impl FnMut(&PubkeyHash) -> bool,

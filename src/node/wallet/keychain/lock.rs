@@ -62,7 +62,7 @@ impl Wallet {
     ///
     /// # Errors
     /// See [`set_passphrase`](Self::set_passphrase).
-    pub fn set_passphrase_with(
+    pub(crate) fn set_passphrase_with(
         &mut self,
         passphrase: Option<&str>,
         kdf: KdfParams,

@@ -13,7 +13,7 @@ use super::format::is_false;
 
 /// A transaction that the wallet sent, with its metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Outgoing {
+pub(crate) struct Outgoing {
     /// The signed transaction.
     pub tx: Transaction,
     /// The transaction ID.
@@ -35,7 +35,7 @@ pub struct Outgoing {
 impl Outgoing {
     /// Creates a record without comments or replacement links.
     #[must_use]
-    pub fn new(tx: Transaction, time: u64) -> Self {
+    pub(crate) fn new(tx: Transaction, time: u64) -> Self {
         Self {
             txid: tx.txid(),
             tx,

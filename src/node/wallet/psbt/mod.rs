@@ -32,8 +32,7 @@ const MAX_TEXT: usize = 4 << 20;
 
 /// An error in parsing, creating, combining or joining PSBTs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum PsbtError {
+pub(crate) enum PsbtError {
     /// The input is not a Base64-encoded PSBT.
     #[error("TX decode failed: {0}")]
     Malformed(String),
@@ -56,7 +55,7 @@ pub enum PsbtError {
 
 /// A partially signed transaction.
 #[derive(Debug, Clone)]
-pub struct Psbt {
+pub(crate) struct Psbt {
     inner: bitcoin::Psbt,
     /// The unsigned transaction of `inner`, in Quarry's type. It never changes.
     tx: Transaction,
@@ -74,7 +73,7 @@ impl Eq for Psbt {}
 
 /// The signing progress of a PSBT input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum InputState {
+pub(crate) enum InputState {
     /// The previous transaction is missing, or the spent output is not P2PKH.
     NoCoin,
     /// The input has no valid signature.
@@ -87,7 +86,7 @@ pub enum InputState {
 
 /// A BIP32 derivation entry of a PSBT input or output.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PsbtKey {
+pub(crate) struct PsbtKey {
     /// The serialized public key.
     pub public: Vec<u8>,
     /// The master key fingerprint and derivation path.
@@ -96,7 +95,7 @@ pub struct PsbtKey {
 
 /// The fields of a PSBT input, for display.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PsbtInput {
+pub(crate) struct PsbtInput {
     /// The previous transaction (`non_witness_utxo`).
     pub previous: Option<Transaction>,
     /// Partial signatures, as (public key, signature) pairs.
@@ -106,7 +105,7 @@ pub struct PsbtInput {
     /// The BIP32 derivations of the signing keys.
     pub keys: Vec<PsbtKey>,
     /// The final scriptSig.
-    pub final_script: Option<Script>,
+    pub(crate) final_script: Option<Script>,
 }
 
 impl Psbt {
@@ -114,7 +113,7 @@ impl Psbt {
     ///
     /// # Errors
     /// [`PsbtError::Signed`], [`PsbtError::Repeated`], [`PsbtError::Transaction`].
-    pub fn of(tx: &Transaction) -> Result<Self, PsbtError> {
+    pub(crate) fn of(tx: &Transaction) -> Result<Self, PsbtError> {
         check_inputs(tx)?;
         if tx.inputs.iter().any(|input| !input.script_sig.is_empty()) {
             return Err(PsbtError::Signed);
@@ -128,7 +127,7 @@ impl Psbt {
     ///
     /// # Errors
     /// [`PsbtError`].
-    pub fn parse(text: &str) -> Result<Self, PsbtError> {
+    pub(crate) fn parse(text: &str) -> Result<Self, PsbtError> {
         if text.len() > MAX_TEXT {
             return Err(PsbtError::Malformed("the PSBT is too long".to_owned()));
         }
@@ -147,13 +146,13 @@ impl Psbt {
 
     /// Encodes the PSBT in Base64.
     #[must_use]
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         STANDARD.encode(self.serialize())
     }
 
     /// Returns the unsigned transaction.
     #[must_use]
-    pub const fn transaction(&self) -> &Transaction {
+    pub(crate) const fn transaction(&self) -> &Transaction {
         &self.tx
     }
 
@@ -161,7 +160,7 @@ impl Psbt {
     ///
     /// # Errors
     /// [`PsbtError::Different`].
-    pub fn combine(&mut self, other: &Self) -> Result<(), PsbtError> {
+    pub(crate) fn combine(&mut self, other: &Self) -> Result<(), PsbtError> {
         if self.version() != other.version() {
             return Err(PsbtError::Different);
         }
@@ -174,7 +173,7 @@ impl Psbt {
 
     /// Attaches an input's previous transaction. Does nothing unless it contains the input's
     /// outpoint.
-    pub fn put_previous(&mut self, input: usize, previous: &Transaction) {
+    pub(crate) fn put_previous(&mut self, input: usize, previous: &Transaction) {
         let Some(point) = self.point(input) else {
             return;
         };
@@ -186,7 +185,7 @@ impl Psbt {
     }
 
     /// Adds the BIP32 derivation of the key that signs an input.
-    pub fn put_input_key(&mut self, input: usize, key: &DerivedKey) {
+    pub(crate) fn put_input_key(&mut self, input: usize, key: &DerivedKey) {
         if let (Some(input), Some((public, source))) =
             (self.inner.inputs.get_mut(input), source(key))
         {
@@ -195,7 +194,7 @@ impl Psbt {
     }
 
     /// Adds the BIP32 derivation of an output's key, so that a signer can recognize change.
-    pub fn put_output_key(&mut self, output: usize, key: &DerivedKey) {
+    pub(crate) fn put_output_key(&mut self, output: usize, key: &DerivedKey) {
         if let (Some(output), Some((public, source))) =
             (self.inner.outputs.get_mut(output), source(key))
         {
@@ -205,14 +204,14 @@ impl Psbt {
 
     /// Returns the outpoint that an input spends.
     #[must_use]
-    pub fn point(&self, input: usize) -> Option<OutPoint> {
+    pub(crate) fn point(&self, input: usize) -> Option<OutPoint> {
         self.tx.inputs.get(input).map(|input| input.previous_output)
     }
 
     /// Returns the value and public key hash of the output that an input spends, as proven by the
     /// attached previous transaction.
     #[must_use]
-    pub fn coin(&self, input: usize) -> Option<(Amount, PubkeyHash)> {
+    pub(crate) fn coin(&self, input: usize) -> Option<(Amount, PubkeyHash)> {
         let previous = self.inner.inputs.get(input)?.non_witness_utxo.as_ref()?;
         let previous = from_rust_bitcoin(previous)?;
         let point = self.point(input)?;
@@ -225,14 +224,14 @@ impl Psbt {
 
     /// Returns whether an input is finalized. Unlike [`Psbt::state`], this verifies no signatures.
     #[must_use]
-    pub fn is_final(&self, input: usize) -> bool {
+    pub(crate) fn is_final(&self, input: usize) -> bool {
         let fields = self.inner.inputs.get(input);
         fields.is_some_and(|fields| fields.final_script_sig.is_some())
     }
 
     /// Returns an input's signing progress.
     #[must_use]
-    pub fn state(&self, input: usize) -> InputState {
+    pub(crate) fn state(&self, input: usize) -> InputState {
         if self.is_final(input) {
             return InputState::Final;
         }
@@ -247,7 +246,7 @@ impl Psbt {
 
     /// Signs an input. Returns `false` if it does not spend an output of `key`, is finalized, or
     /// requires a sighash type other than `SIGHASH_ALL`.
-    pub fn sign(&mut self, input: usize, key: &SecretKey) -> bool {
+    pub(crate) fn sign(&mut self, input: usize, key: &SecretKey) -> bool {
         let hash = key.public_key().pubkey_hash();
         let is_ours = self.coin(input).is_some_and(|(_, owner)| owner == hash);
         if !is_ours || self.is_final(input) || !self.allows_sighash_all(input) {
@@ -308,7 +307,7 @@ impl Psbt {
 
     /// Finalizes an input that has a valid signature, and clears its signing fields (BIP174, "Input
     /// Finalizer"). Verification hashes the whole transaction, so finalizing many inputs is slow.
-    pub fn finalize(&mut self, input: usize) {
+    pub(crate) fn finalize(&mut self, input: usize) {
         let owner = self.coin(input).map(|(_, hash)| hash);
         let script = owner.and_then(|hash| self.valid_script_sig(input, &hash));
         if let Some(script) = script {
@@ -320,7 +319,7 @@ impl Psbt {
     ///
     /// # Errors
     /// [`PsbtError::Different`] if `signed` is a different transaction.
-    pub fn finalize_as(&mut self, signed: &Transaction) -> Result<(), PsbtError> {
+    pub(crate) fn finalize_as(&mut self, signed: &Transaction) -> Result<(), PsbtError> {
         let mut bare = signed.clone();
         for input in &mut bare.inputs {
             input.script_sig = Script::default();
@@ -346,14 +345,14 @@ impl Psbt {
 
     /// Returns whether every input is finalized.
     #[must_use]
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         let inputs = &self.inner.inputs;
         inputs.iter().all(|input| input.final_script_sig.is_some())
     }
 
     /// Returns the signed transaction, or `None` unless every input is finalized.
     #[must_use]
-    pub fn extract(&self) -> Option<Transaction> {
+    pub(crate) fn extract(&self) -> Option<Transaction> {
         let mut tx = self.tx.clone();
         for (input, fields) in tx.inputs.iter_mut().zip(&self.inner.inputs) {
             let script = fields.final_script_sig.as_ref()?;
@@ -364,7 +363,7 @@ impl Psbt {
 
     /// Returns the fields of an input.
     #[must_use]
-    pub fn input(&self, input: usize) -> PsbtInput {
+    pub(crate) fn input(&self, input: usize) -> PsbtInput {
         let Some(fields) = self.inner.inputs.get(input) else {
             return PsbtInput::default();
         };
@@ -383,21 +382,21 @@ impl Psbt {
 
     /// Returns the BIP32 derivations of an input.
     #[must_use]
-    pub fn input_keys(&self, input: usize) -> Vec<PsbtKey> {
+    pub(crate) fn input_keys(&self, input: usize) -> Vec<PsbtKey> {
         let fields = self.inner.inputs.get(input);
         fields.map_or_else(Vec::new, |fields| shown_keys(&fields.bip32_derivation))
     }
 
     /// Returns the BIP32 derivations of an output.
     #[must_use]
-    pub fn output_keys(&self, output: usize) -> Vec<PsbtKey> {
+    pub(crate) fn output_keys(&self, output: usize) -> Vec<PsbtKey> {
         let fields = self.inner.outputs.get(output);
         fields.map_or_else(Vec::new, |fields| shown_keys(&fields.bip32_derivation))
     }
 
     /// Returns the fee, if the values of all inputs are known.
     #[must_use]
-    pub fn fee(&self) -> Option<Amount> {
+    pub(crate) fn fee(&self) -> Option<Amount> {
         let coins = (0..self.tx.inputs.len()).map(|input| self.coin(input).map(|(value, _)| value));
         let spent = Amount::checked_sum(coins.collect::<Option<Vec<_>>>()?)?;
         let made = self

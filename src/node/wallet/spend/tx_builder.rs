@@ -1,8 +1,6 @@
 //! Building and signing transactions, as pure functions.
 //!
-//! The caller supplies the spendable coins (see
-//! [`BalanceSnapshot`](crate::wallet::BalanceSnapshot)) and the change address, and broadcasts the
-//! result.
+//! The caller supplies the spendable coins and the change address, and broadcasts the result.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -22,7 +20,7 @@ use crate::wallet::error::{PaymentError, WalletError};
 
 /// The highest fee in satoshis that a transaction may pay unless configured otherwise: 0.1 coin
 /// (Bitcoin Core, `DEFAULT_TRANSACTION_MAXFEE`).
-pub const ABSURD_FEE: u64 = COIN / 10;
+pub(crate) const ABSURD_FEE: u64 = COIN / 10;
 
 /// The highest `nSequence` that enables `nLockTime`.
 pub(crate) const SEQUENCE_LOCKED: u32 = SEQUENCE_FINAL - 1;
@@ -43,13 +41,13 @@ pub struct Payment {
     pub recipients: Vec<(PubkeyHash, Amount)>,
     /// Indexes of the recipients whose amounts the fee is subtracted from, in equal shares. If
     /// empty, the sender pays the fee.
-    pub fee_payers: Vec<usize>,
+    pub(crate) fee_payers: Vec<usize>,
     /// The fee rate, which may be zero.
     pub fee_rate: FeeRate,
     /// The change address.
     pub change: PubkeyHash,
     /// The index of the change output; last by default.
-    pub change_position: Option<usize>,
+    pub(crate) change_position: Option<usize>,
     /// Preselected coins, which are always spent, first and in this order.
     pub fixed: Vec<WalletCoin>,
     /// Further coins that coin selection may add.
@@ -57,18 +55,18 @@ pub struct Payment {
     /// The transaction's lock time, or 0 for none.
     pub lock_time: u32,
     /// The minimum absolute fee, regardless of the rate. Used for replacements.
-    pub least_fee: Amount,
+    pub(crate) least_fee: Amount,
     /// Whether to signal BIP125 replaceability. The mempool allows replacement either way (full
     /// RBF).
     pub replaceable: bool,
     /// The maximum transaction size in bytes, at most [`MAX_TX_BYTES`].
     pub max_bytes: u64,
     /// Paid on top of the transaction's own fee, to raise its unconfirmed ancestors to its rate.
-    pub ancestor_fee: Amount,
+    pub(crate) ancestor_fee: Amount,
     /// The highest acceptable fee.
-    pub max_fee: Amount,
+    pub(crate) max_fee: Amount,
     /// The least change in satoshis. A smaller remainder is added to the fee.
-    pub dust_limit: u64,
+    pub(crate) dust_limit: u64,
 }
 
 impl Payment {
@@ -127,7 +125,7 @@ pub struct PreparedTransaction {
     /// The change amount, if there is a change output.
     pub change: Option<Amount>,
     /// The index of the change output.
-    pub change_position: Option<usize>,
+    pub(crate) change_position: Option<usize>,
 }
 
 impl PreparedTransaction {
@@ -135,13 +133,13 @@ impl PreparedTransaction {
     ///
     /// # Errors
     /// [`PaymentError::TooLarge`] if the size exceeds [`MAX_TX_BYTES`].
-    pub fn signed_bytes(&self) -> Result<u64, PaymentError> {
+    pub(crate) fn signed_bytes(&self) -> Result<u64, PaymentError> {
         let (inputs, outputs) = (self.tx.inputs.len(), self.tx.outputs.len());
         tx_bytes(inputs as u64, outputs as u64)
     }
 
     /// Pays the change output, if there is one, to `hash`.
-    pub fn set_change_address(&mut self, hash: &PubkeyHash) {
+    pub(crate) fn set_change_address(&mut self, hash: &PubkeyHash) {
         let position = self.change_position;
         if let Some(output) = position.and_then(|at| self.tx.outputs.get_mut(at)) {
             output.script_pubkey = Script::p2pkh(hash);
@@ -151,7 +149,7 @@ impl PreparedTransaction {
 
 /// A signed transaction, ready for broadcast.
 #[derive(Debug, Clone)]
-pub struct SignedTransaction {
+pub(crate) struct SignedTransaction {
     /// The signed transaction.
     pub tx: Transaction,
     /// The transaction ID.
@@ -166,7 +164,7 @@ pub struct SignedTransaction {
 ///
 /// # Errors
 /// [`PaymentError::NotOurs`], [`PaymentError::Wallet`], [`PaymentError::Invalid`].
-pub fn sign_prepared(
+pub(crate) fn sign_prepared(
     spec: &ChainSpec,
     prepared: PreparedTransaction,
     key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
@@ -327,7 +325,7 @@ fn check_recipients(payment: &Payment) -> Result<Target, PaymentError> {
 ///
 /// # Errors
 /// [`PaymentError::FeeRateTooHigh`].
-pub fn worth_spending(
+pub(crate) fn worth_spending(
     mut coins: Vec<WalletCoin>,
     fee_rate: FeeRate,
 ) -> Result<Vec<WalletCoin>, PaymentError> {

@@ -1,4 +1,4 @@
-//! Tests of how a balance snapshot classifies confirmed and mempool outputs.
+//! Tests of how a balance classifies confirmed and mempool outputs.
 
 use proptest::prelude::*;
 use quarry_core::consensus::ChainSpec;
@@ -7,9 +7,7 @@ use quarry_core::primitives::{
     Txid, UncheckedAmount,
 };
 
-use crate::wallet::{
-    BalanceContext, BalanceOverflowError, BalanceSnapshot, coinbase_confirmations,
-};
+use crate::wallet::{BalanceContext, BalanceOverflowError, Balances, coinbase_confirmations};
 
 const MATURITY_100: BalanceContext = BalanceContext {
     tip_height: 200,
@@ -64,19 +62,17 @@ fn spend(from: &[OutPoint], to: &[(PubkeyHash, u64)]) -> (Txid, Transaction) {
     (tx.txid(), tx)
 }
 
-fn snapshot(
+fn balances(
     context: BalanceContext,
     coins: &[(OutPoint, Coin)],
     pool: &[(Txid, Transaction)],
-) -> BalanceSnapshot {
+) -> Balances {
     let pool = pool.iter().map(|(txid, tx)| (*txid, tx));
-    BalanceSnapshot::new(context, |hash| *hash == ours(), coins.iter().copied(), pool)
-        .expect("sums fit")
+    Balances::of(context, ours(), coins.iter().copied(), pool).expect("sums fit")
 }
 
 /// Returns (spendable, immature, pending, being spent) in whole coins.
-fn sums(snapshot: &BalanceSnapshot) -> (u64, u64, u64, u64) {
-    let all = snapshot.balances();
+fn sums(all: &Balances) -> (u64, u64, u64, u64) {
     let coins = |amount: Amount| amount.units() / COIN;
     assert_eq!(
         coins(all.total),
@@ -100,7 +96,7 @@ fn coinbase_maturity_matches_bitcoin_core() {
 /// A coinbase output is spendable once the next block is at least `maturity` above its height.
 #[test]
 fn maturity_counts_to_the_next_block() {
-    let one = |height| snapshot(MATURITY_100, &[(point(1), coin(50, height, true))], &[]);
+    let one = |height| balances(MATURITY_100, &[(point(1), coin(50, height, true))], &[]);
     assert_eq!(sums(&one(101)), (50, 0, 0, 0), "100 confirmations");
     assert_eq!(sums(&one(102)), (0, 50, 0, 0), "99 confirmations");
     assert_eq!(
@@ -108,7 +104,7 @@ fn maturity_counts_to_the_next_block() {
         (0, 50, 0, 0),
         "above a tip that moved back"
     );
-    let payment = snapshot(MATURITY_100, &[(point(1), coin(50, 200, false))], &[]);
+    let payment = balances(MATURITY_100, &[(point(1), coin(50, 200, false))], &[]);
     assert_eq!(
         sums(&payment),
         (50, 0, 0, 0),
@@ -119,9 +115,8 @@ fn maturity_counts_to_the_next_block() {
         tip_height: 0,
         coinbase_maturity: 1,
     };
-    let genesis = snapshot(dev, &[(point(1), coin(50, 0, true))], &[]);
+    let genesis = balances(dev, &[(point(1), coin(50, 0, true))], &[]);
     assert_eq!(sums(&genesis), (50, 0, 0, 0));
-    assert_eq!(genesis.spendable()[0].confirmations, 1);
 }
 
 /// ```text
@@ -139,17 +134,15 @@ fn own_change_is_followed_through_the_mempool() {
         &[(theirs(), 15), (ours(), 25)],
     );
     for pool in [[a.clone(), b.clone()], [b, a]] {
-        let snapshot = snapshot(MATURITY_100, &coins, &pool);
-        assert_eq!(sums(&snapshot), (7, 0, 25, 50));
-        assert_eq!(snapshot.spendable_with_own_change().len(), 2);
-        assert_eq!(snapshot.being_spent().len(), 1);
+        let balances = balances(MATURITY_100, &coins, &pool);
+        assert_eq!(sums(&balances), (7, 0, 25, 50));
     }
 }
 
 /// Unconfirmed outputs from other parties are pending, not spendable: the sender could double-spend
 /// them.
 #[test]
-fn foreign_money_is_not_own_change() {
+fn foreign_money_is_pending() {
     let coins = [(point(1), coin(50, 1, false))];
     let gift = spend(&[point(9)], &[(ours(), 5)]);
     // A transaction that mixes that output with a wallet coin is untrusted too.
@@ -163,13 +156,10 @@ fn foreign_money_is_not_own_change() {
         ],
         &[(ours(), 55)],
     );
-    let alone = snapshot(MATURITY_100, &coins, std::slice::from_ref(&gift));
+    let alone = balances(MATURITY_100, &coins, std::slice::from_ref(&gift));
     assert_eq!(sums(&alone), (50, 0, 5, 0));
-    assert_eq!(alone.spendable_with_own_change(), alone.spendable());
-    let both = snapshot(MATURITY_100, &coins, &[gift, mixed]);
+    let both = balances(MATURITY_100, &coins, &[gift, mixed]);
     assert_eq!(sums(&both), (0, 0, 55, 50));
-    assert!(both.spendable_with_own_change().is_empty());
-    assert_eq!(both.pending().len(), 1);
 }
 
 /// W4: a coin spent in the mempool is not available to the next payment.
@@ -180,13 +170,8 @@ fn coin_spent_in_mempool_is_not_spendable() {
         (point(2), coin(30, 1, false)),
     ];
     let first = spend(&[point(1)], &[(theirs(), 50)]);
-    let snapshot = snapshot(MATURITY_100, &coins, &[first]);
-    let offered: Vec<_> = snapshot
-        .spendable_with_own_change()
-        .iter()
-        .map(|c| c.outpoint)
-        .collect();
-    assert_eq!(offered, [point(2)]);
+    let balances = balances(MATURITY_100, &coins, &[first]);
+    assert_eq!(sums(&balances), (30, 0, 0, 50));
 }
 
 /// Simulates a block that arrives between reading the chain and reading the mempool.
@@ -195,7 +180,7 @@ fn tx_in_both_chain_and_mempool_counts_once() {
     let (txid, tx) = spend(&[point(1)], &[(ours(), 40)]);
     let mined = [(OutPoint { txid, vout: 0 }, coin(40, 200, false))];
     assert_eq!(
-        sums(&snapshot(MATURITY_100, &mined, &[(txid, tx)])),
+        sums(&balances(MATURITY_100, &mined, &[(txid, tx)])),
         (40, 0, 0, 0)
     );
 }
@@ -207,7 +192,7 @@ fn others_coins_do_not_count_and_impossible_sums_are_an_error() {
         ..coin(50, 1, false)
     };
     assert_eq!(
-        sums(&snapshot(MATURITY_100, &[(point(1), foreign)], &[])),
+        sums(&balances(MATURITY_100, &[(point(1), foreign)], &[])),
         (0, 0, 0, 0)
     );
     let all = Coin {
@@ -215,7 +200,7 @@ fn others_coins_do_not_count_and_impossible_sums_are_an_error() {
         ..coin(1, 1, false)
     };
     let twice = [(point(1), all), (point(2), all)];
-    let result = BalanceSnapshot::new(MATURITY_100, |_| true, twice, []);
+    let result = Balances::of(MATURITY_100, ours(), twice, []);
     assert_eq!(result.err(), Some(BalanceOverflowError));
 }
 
@@ -242,15 +227,13 @@ proptest! {
             unspent.push((OutPoint { txid, vout: 1 }, coin(kept, 201, false)));
             pool.push((txid, tx));
         }
-        let before = snapshot(MATURITY_100, &confirmed, &pool);
+        let before = balances(MATURITY_100, &confirmed, &pool);
         let mined = BalanceContext { tip_height: 201, ..MATURITY_100 };
-        let after = snapshot(mined, &unspent, &[]);
-        prop_assert_eq!(before.balances().total, after.balances().total);
-        prop_assert_eq!(before.balances().pending.units() == 0 || !pool.is_empty(), true);
-        let shown = before.spendable_with_own_change().len() + before.immature().len();
-        prop_assert_eq!(shown, unspent.len(), "every unspent coin is shown once");
+        let after = balances(mined, &unspent, &[]);
+        prop_assert_eq!(before.total, after.total);
+        prop_assert_eq!(before.pending.units() == 0 || !pool.is_empty(), true);
         pool.reverse();
-        let reversed = snapshot(MATURITY_100, &confirmed, &pool);
-        prop_assert_eq!(before.balances(), reversed.balances());
+        let reversed = balances(MATURITY_100, &confirmed, &pool);
+        prop_assert_eq!(before, reversed);
     }
 }

@@ -101,7 +101,7 @@ fn roll_back_replaces_the_state_of_one_chain() {
         };
         wallet.lock_coins(chain, &[coin]).expect("writable");
         wallet
-            .record_outgoing(chain, &[sent], |_| false)
+            .record_outgoing(chain, &[sent], None, |_| false)
             .expect("writable");
     };
     let path = wallet.path().to_owned();

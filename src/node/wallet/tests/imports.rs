@@ -247,7 +247,7 @@ fn payment_to_lookahead_reveals_addresses() {
     let (_dir, path) = temp_wallet_path();
     let mut copy = Wallet::restore(&path, PHRASE, None).expect("restore");
     assert_eq!(copy.new_address(COIN_TYPE).expect("new"), made[0]);
-    let lookahead = copy.lookahead(COIN_TYPE);
+    let lookahead = copy.unrevealed(COIN_TYPE, GAP_LIMIT, None);
     assert_eq!(
         lookahead.len(),
         2 * usize::try_from(GAP_LIMIT).expect("small")
@@ -260,12 +260,15 @@ fn payment_to_lookahead_reveals_addresses() {
     let before = copy.address_ranges(COIN_TYPE);
     assert!(copy.mark_used(COIN_TYPE, &[made[5]]).expect("written"));
     assert_eq!(
-        copy.unrevealed(COIN_TYPE, crate::wallet::GAP_LIMIT, Some(&before)),
+        copy.unrevealed(COIN_TYPE, GAP_LIMIT, Some(&before)),
         made[21..=25]
     );
     assert!(copy.mark_used(COIN_TYPE, &[made[20]]).expect("written"));
     assert_eq!(copy.address_ranges(COIN_TYPE).external, 21);
-    assert!(copy.lookahead(COIN_TYPE).contains(&made[40]));
+    assert!(
+        copy.unrevealed(COIN_TYPE, GAP_LIMIT, None)
+            .contains(&made[40])
+    );
     assert_eq!(
         copy.address(COIN_TYPE, &made[7]).map(|one| one.branch),
         Some(Branch::External)

@@ -27,7 +27,7 @@ fn sent(number: u32) -> Outgoing {
 }
 
 fn record(wallet: &mut Wallet, sent: Outgoing) {
-    let recorded = wallet.record_outgoing(CHAIN, &[sent], |_| false);
+    let recorded = wallet.record_outgoing(CHAIN, &[sent], None, |_| false);
     recorded.expect("the directory is writable");
 }
 
@@ -71,7 +71,7 @@ fn outgoing_txs_persist_per_chain_with_metadata() {
         ..sent(4)
     };
     assert!(matches!(
-        wallet.record_outgoing(CHAIN, &[long], |_| false),
+        wallet.record_outgoing(CHAIN, &[long], None, |_| false),
         Err(WalletError::TextTooLong { .. })
     ));
 }
@@ -102,7 +102,7 @@ fn outgoing_txs_do_not_grow_wallet_file() {
     // The next transaction triggers compaction, which drops the settled ones.
     let mut again = Wallet::open(wallet.path()).expect("open");
     assert_eq!(ids(&again).len(), 20);
-    let recorded = again.record_outgoing(CHAIN, &[sent(1)], |_| true);
+    let recorded = again.record_outgoing(CHAIN, &[sent(1)], None, |_| true);
     recorded.expect("the directory is writable");
     assert_eq!(ids(&again), [sent(1).txid]);
     assert!(
@@ -128,7 +128,7 @@ fn record_keyed(wallet: &mut Wallet, number: u32) {
         freed: None,
     };
     wallet
-        .record_with_key(CHAIN, &[sent], Some(key), |_| false)
+        .record_outgoing(CHAIN, &[sent], Some(key), |_| false)
         .unwrap();
 }
 
@@ -209,7 +209,7 @@ fn settled_txs_are_pruned_when_address_triggers_compaction() {
         wallet.new_change_address(COIN_TYPE).expect("writable");
         let to = vec![(PubkeyHash::ZERO, 1_000); 2_500];
         let payment = Outgoing::new(transaction(&[OutPoint::NULL], to, number), 9);
-        let recorded = wallet.record_outgoing(CHAIN, &[payment], |_| true);
+        let recorded = wallet.record_outgoing(CHAIN, &[payment], None, |_| true);
         recorded.expect("the directory is writable");
         assert!(
             ids(&wallet).len() <= 7,

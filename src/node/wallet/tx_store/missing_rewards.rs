@@ -49,8 +49,7 @@ pub(super) struct MissingRewards {
 }
 
 impl MissingRewards {
-    /// Whether a row can hold all the facts of an entry. Only a user of the library can record
-    /// further facts about a reward.
+    /// Whether a row can hold all the facts of an entry.
     pub(super) fn can_hold(entry: &Entry) -> bool {
         let has_more_facts = entry.abandoned || entry.view.is_own || !entry.conflicts.is_empty();
         entry.view.is_coinbase && entry.view.place == TxStatus::Abandoned && !has_more_facts

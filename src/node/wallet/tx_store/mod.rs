@@ -35,16 +35,18 @@ use entry::Entry;
 pub(crate) use entry::MissingAncestor;
 use itertools::Itertools;
 use quarry_core::primitives::{Block, BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
-pub use queries::{ListedCoin, WalletBalances};
+pub(crate) use queries::ListedCoin;
+#[cfg(test)]
+pub(crate) use queries::WalletBalances;
 pub(crate) use records::{BlockConflict, TxRecord};
 pub(crate) use totals::{Detail, Received, Total};
-pub use transaction::{Payee, TxStatus, WalletTx};
+pub(crate) use transaction::{Payee, TxStatus, WalletTx};
 use transaction::{UNCONFIRMED, credits, inputs};
 use unconfirmed::Unconfirmed;
 
 /// A view of the wallet's transactions, UTXOs and balances at one chain tip.
 #[derive(Debug, Clone)]
-pub struct TxStore {
+pub(crate) struct TxStore {
     maturity: u32,
     tip: (BlockHash, u32),
     confirmed: Confirmed,
@@ -66,7 +68,7 @@ pub struct TxStore {
 impl TxStore {
     /// Creates an empty store at the given tip. Coinbase outputs need `maturity` confirmations.
     #[must_use]
-    pub fn new(tip: BlockHash, height: u32, maturity: u32) -> Self {
+    pub(crate) fn new(tip: BlockHash, height: u32, maturity: u32) -> Self {
         Self {
             maturity,
             tip: (tip, height),
@@ -82,18 +84,18 @@ impl TxStore {
 
     /// Returns the hash and height of the last block processed.
     #[must_use]
-    pub const fn tip(&self) -> (BlockHash, u32) {
+    pub(crate) const fn tip(&self) -> (BlockHash, u32) {
         self.tip
     }
 
     /// Moves the tip without applying a block. Any skipped blocks must have no wallet transactions.
-    pub const fn set_tip(&mut self, hash: BlockHash, height: u32) {
+    pub(crate) const fn set_tip(&mut self, hash: BlockHash, height: u32) {
         self.tip = (hash, height);
     }
 
     /// Applies a connected block. Blocks must come in height order, but a rescan may skip those
     /// without wallet transactions.
-    pub fn connect(
+    pub(crate) fn connect(
         &mut self,
         hash: BlockHash,
         height: u32,
@@ -195,7 +197,7 @@ impl TxStore {
 
     /// Undoes the tip block. Its transactions do not count as mempool transactions until they are
     /// passed to [`add_mempool_tx`](Self::add_mempool_tx).
-    pub fn disconnect(&mut self, hash: &BlockHash, height: u32, block: &Block) {
+    pub(crate) fn disconnect(&mut self, hash: &BlockHash, height: u32, block: &Block) {
         let mut undone = Vec::new();
         while let Some((known, was_unsaved)) = self.confirmed.pop(hash, height) {
             self.unsaved.extend(was_unsaved.then_some(known.txid));
@@ -247,7 +249,7 @@ impl TxStore {
 
     /// Records a mempool transaction, first seen at Unix time `time`, if it involves the wallet or
     /// conflicts with a wallet transaction.
-    pub fn add_mempool_tx(
+    pub(crate) fn add_mempool_tx(
         &mut self,
         tx: &Transaction,
         txid: Txid,
@@ -279,7 +281,7 @@ impl TxStore {
     }
 
     /// Handles a transaction's removal from the mempool. A wallet transaction stays in the store.
-    pub fn remove_mempool_tx(&mut self, txid: &Txid) {
+    pub(crate) fn remove_mempool_tx(&mut self, txid: &Txid) {
         let mut affected = Vec::new();
         for point in self.mempool.remove(txid).unwrap_or_default() {
             // A replacement may be reported before the removal of the transaction that it replaced.
@@ -292,7 +294,7 @@ impl TxStore {
     }
 
     /// Removes all transactions from the store's mempool, so that the caller can reload it.
-    pub fn clear_mempool(&mut self) {
+    pub(crate) fn clear_mempool(&mut self) {
         for txid in self.mempool.keys().copied().collect::<Vec<_>>() {
             self.remove_mempool_tx(&txid);
         }
@@ -300,7 +302,7 @@ impl TxStore {
 
     /// Records a transaction that the wallet sent. Call this in the order of sending. `abandoned`
     /// has no effect on a transaction that is confirmed or in the mempool.
-    pub fn add_sent_tx(
+    pub(crate) fn add_sent_tx(
         &mut self,
         tx: &Transaction,
         txid: Txid,
@@ -327,7 +329,7 @@ impl TxStore {
     }
 
     /// Abandons and returns the transactions listed by [`abandon_set`](Self::abandon_set).
-    pub fn abandon(&mut self, txid: &Txid) -> Vec<Txid> {
+    pub(crate) fn abandon(&mut self, txid: &Txid) -> Vec<Txid> {
         let abandoned = self.abandon_set(txid);
         for txid in &abandoned {
             self.mark_abandoned(txid);

@@ -14,7 +14,7 @@ use crate::wallet::balance::{AddressCoins, BalanceContext};
 
 /// The wallet's balances, in the categories of Bitcoin Core's `getbalances`. No coin counts twice.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct WalletBalances {
+pub(crate) struct WalletBalances {
     /// Spendable now: confirmed, mature coins and the wallet's own unconfirmed change.
     pub trusted: Amount,
     /// Unconfirmed outputs of transactions that depend on other parties' inputs.
@@ -25,7 +25,7 @@ pub struct WalletBalances {
 
 /// An unspent wallet output, as reported by `listunspent`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ListedCoin {
+pub(crate) struct ListedCoin {
     /// The output's txid and index.
     pub outpoint: OutPoint,
     /// The output. If it is unconfirmed, its height is that of the next block.
@@ -33,9 +33,9 @@ pub struct ListedCoin {
     /// Number of confirmations; 0 in the mempool.
     pub confirmations: u32,
     /// Whether the output is confirmed or is the wallet's own unconfirmed change.
-    pub is_trusted: bool,
+    pub(crate) is_trusted: bool,
     /// Whether this is a coinbase output that has not matured.
-    pub is_immature: bool,
+    pub(crate) is_immature: bool,
 }
 
 /// Saturation is unreachable: consensus rejects blocks that would exceed the maximum supply.
@@ -47,7 +47,7 @@ impl TxStore {
     /// Returns the balances. The cost depends on the number of immature and unconfirmed outputs,
     /// not on the size of the wallet.
     #[must_use]
-    pub fn balances(&self) -> WalletBalances {
+    pub(crate) fn balances(&self) -> WalletBalances {
         let immature = self.immature_units(0);
         let (mut own, mut pending) = (0_u64, 0_u64);
         for coin in self.mempool_coins() {
@@ -68,7 +68,7 @@ impl TxStore {
     /// Returns the value of the spendable coins with at least `confirmations` (1 or more)
     /// confirmations. The cost depends on the number of coins with fewer.
     #[must_use]
-    pub fn spendable(&self, confirmations: u32) -> Amount {
+    pub(crate) fn spendable(&self, confirmations: u32) -> Amount {
         let above = self.height_below(confirmations);
         let young = self.confirmed.coins_at(above..=u32::MAX);
         let young = self.unreserved_value(young);
@@ -97,7 +97,8 @@ impl TxStore {
     }
 
     /// Returns all unspent wallet outputs: confirmed ones, oldest first, then those in the mempool.
-    pub fn unspent(&self) -> impl Iterator<Item = ListedCoin> {
+    #[cfg(test)]
+    pub(crate) fn unspent(&self) -> impl Iterator<Item = ListedCoin> {
         self.listed_all(self.confirmed.coins_at(0..=u32::MAX))
             .chain(self.mempool_coins())
     }
@@ -108,7 +109,7 @@ impl TxStore {
     /// The lookup is indexed, so its cost depends on the number of outputs at those addresses or in
     /// those blocks. Confirmed outputs come first, sorted by address (if given), then in chain
     /// order.
-    pub fn unspent_with<'b>(
+    pub(crate) fn unspent_with<'b>(
         &'b self,
         confirmations: RangeInclusive<u32>,
         addresses: Option<&'b HashSet<PubkeyHash>>,
@@ -205,7 +206,7 @@ impl TxStore {
 
     /// Returns the wallet output at `point`, if it is unspent and unreserved.
     #[must_use]
-    pub fn coin(&self, point: &OutPoint) -> Option<ListedCoin> {
+    pub(crate) fn coin(&self, point: &OutPoint) -> Option<ListedCoin> {
         if self.reserved.contains_key(point) {
             return None;
         }
@@ -221,7 +222,7 @@ impl TxStore {
 
     /// Returns a wallet output, whatever the status of its transaction and whether spent or not.
     #[must_use]
-    pub fn output(&self, point: &OutPoint) -> Option<Coin> {
+    pub(crate) fn output(&self, point: &OutPoint) -> Option<Coin> {
         let Some(entry) = self.unconfirmed.find(&point.txid) else {
             return self.confirmed.output(point);
         };
@@ -245,7 +246,7 @@ impl TxStore {
 
     /// Returns whether a confirmed, mempool or inactive transaction spends a wallet output.
     #[must_use]
-    pub fn is_spent(&self, point: &OutPoint) -> bool {
+    pub(crate) fn is_spent(&self, point: &OutPoint) -> bool {
         let is_confirmed = self.confirmed.contains(&point.txid);
         self.reserved.contains_key(point) || (is_confirmed && self.confirmed.coin(point).is_none())
     }
@@ -298,7 +299,7 @@ impl TxStore {
 
     /// Returns whether a transaction is in the mempool and only this wallet could double-spend it.
     #[must_use]
-    pub fn trusts(&self, tx: &WalletTx) -> bool {
+    pub(crate) fn trusts(&self, tx: &WalletTx) -> bool {
         tx.place == TxStatus::Mempool && self.is_trusted(tx, &mut HashMap::new())
     }
 
@@ -345,14 +346,14 @@ impl TxStore {
 
     /// Returns the confirmations of the block at `height`: 1 for the tip, 0 above it.
     #[must_use]
-    pub fn confirmations_at(&self, height: u32) -> u32 {
+    pub(crate) fn confirmations_at(&self, height: u32) -> u32 {
         let above = self.tip.1.checked_sub(height);
         above.map_or(0, |above| above.saturating_add(1))
     }
 
     /// Returns the confirmations for a transaction status; negative if a block conflicts with it.
     #[must_use]
-    pub fn confirmations(&self, place: TxStatus) -> i64 {
+    pub(crate) fn confirmations(&self, place: TxStatus) -> i64 {
         match place {
             TxStatus::Block { height, .. } => i64::from(self.confirmations_at(height)),
             TxStatus::Conflicted {
@@ -367,14 +368,14 @@ impl TxStore {
 
     /// Returns whether a coinbase output created at `height` has too few confirmations to be spent.
     #[must_use]
-    pub fn is_immature(&self, height: u32) -> bool {
+    pub(crate) fn is_immature(&self, height: u32) -> bool {
         self.confirmations_at(height) < self.maturity
     }
 
     /// Returns a wallet transaction. Unlike [`status`](Self::status), this takes time linear in its
     /// inputs and outputs.
     #[must_use]
-    pub fn transaction(&self, txid: &Txid) -> Option<Cow<'_, WalletTx>> {
+    pub(crate) fn transaction(&self, txid: &Txid) -> Option<Cow<'_, WalletTx>> {
         match self.unconfirmed.find(txid) {
             Some(Cow::Borrowed(entry)) => Some(Cow::Borrowed(&entry.view)),
             Some(Cow::Owned(entry)) => Some(Cow::Owned(entry.view)),
@@ -445,27 +446,28 @@ impl TxStore {
 
     /// Returns the status of a wallet transaction.
     #[must_use]
-    pub fn status(&self, txid: &Txid) -> Option<TxStatus> {
+    pub(crate) fn status(&self, txid: &Txid) -> Option<TxStatus> {
         let unconfirmed = self.unconfirmed.find(txid).map(|it| it.view.place);
         unconfirmed.or_else(|| self.confirmed.status(txid))
     }
 
     /// Returns the number of wallet transactions.
     #[must_use]
-    pub fn transaction_count(&self) -> usize {
+    pub(crate) fn transaction_count(&self) -> usize {
         self.confirmed.len() + self.unconfirmed.len()
     }
 
     /// Returns all transactions: confirmed ones in chain order, then the rest in the order first
     /// seen.
-    pub fn history(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+    #[cfg(test)]
+    pub(crate) fn history(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         self.history_since(0)
     }
 
     /// Returns all transactions in display order: mempool transactions first, then confirmed ones,
     /// newest first. Inactive, abandoned and conflicted transactions are merged among the confirmed
     /// ones by time.
-    pub fn newest_first(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+    pub(crate) fn newest_first(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         let unconfirmed = self.unconfirmed.views(Order::Descending);
         self.in_display_order(unconfirmed, self.confirmed.since(0, Order::Descending))
     }
@@ -504,8 +506,8 @@ impl TxStore {
         in_mempool.map(Cow::Borrowed).chain(merged)
     }
 
-    /// Like [`history`](Self::history), but omits transactions confirmed below `height`.
-    pub fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+    /// Returns the transactions confirmed from `height` on, oldest first, and then the unconfirmed ones.
+    pub(crate) fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         let confirmed = self
             .confirmed
             .since(height, Order::Ascending)

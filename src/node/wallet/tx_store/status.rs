@@ -150,17 +150,6 @@ impl TxStore {
         found
     }
 
-    /// Returns the confirmed, mempool and inactive transactions that spend a wallet output.
-    pub fn spenders(&self, point: &OutPoint) -> impl Iterator<Item = &Txid> {
-        let reserves = |txid: &&Txid| self.status(txid).is_some_and(|it| it.reserves_inputs());
-        let unconfirmed = self.unconfirmed.spenders(*point).filter(reserves);
-        // Users of the library have no store with a checkpoint. The node calls `has_spender`.
-        self.confirmed
-            .borrowed_spender(point)
-            .into_iter()
-            .chain(unconfirmed)
-    }
-
     /// Returns whether a confirmed, mempool or inactive wallet transaction spends any output.
     pub(crate) fn has_spender(&self, point: &OutPoint) -> bool {
         self.reserved.contains_key(point) || self.confirmed.spender(point).is_some()
@@ -193,7 +182,7 @@ impl TxStore {
     /// Transactions whose inputs the wallet has since respent are omitted: rebroadcasting one with
     /// a higher fee would replace the newer spend.
     #[must_use]
-    pub fn rebroadcast_candidates(&self) -> Vec<Txid> {
+    pub(crate) fn rebroadcast_candidates(&self) -> Vec<Txid> {
         let candidates = self.rebroadcast_candidates_where(|_, _| true);
         candidates.map(|(txid, _)| txid).collect()
     }
@@ -226,7 +215,7 @@ impl TxStore {
     /// `txid`, its descendants, and earlier spends of the same inputs, which would otherwise keep
     /// those reserved. Only transactions that are inactive or conflicted in the mempool qualify.
     #[must_use]
-    pub fn abandon_set(&self, txid: &Txid) -> Vec<Txid> {
+    pub(crate) fn abandon_set(&self, txid: &Txid) -> Vec<Txid> {
         let (mut found, mut visited) = (Vec::new(), HashSet::new());
         let mut stack = vec![*txid];
         while let Some(txid) = stack.pop() {

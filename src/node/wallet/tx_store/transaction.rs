@@ -10,7 +10,7 @@ pub(super) const UNCONFIRMED: u32 = u32::MAX;
 
 /// The state of a wallet transaction. Only confirmed and mempool transactions add to a balance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TxStatus {
+pub(crate) enum TxStatus {
     /// Confirmed in the active chain.
     Block {
         /// The block's hash.
@@ -48,7 +48,7 @@ impl TxStatus {
 
     /// Returns whether the transaction is in the active chain.
     #[must_use]
-    pub const fn is_confirmed(&self) -> bool {
+    pub(crate) const fn is_confirmed(&self) -> bool {
         matches!(self, Self::Block { .. })
     }
 
@@ -68,7 +68,7 @@ impl TxStatus {
 
 /// An output of a wallet transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Payee {
+pub(crate) struct Payee {
     /// The output index.
     pub vout: u32,
     /// The recipient's public key hash.
@@ -89,7 +89,7 @@ impl Payee {
 
 /// A transaction that pays the wallet or spends its outputs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WalletTx {
+pub(crate) struct WalletTx {
     /// The transaction ID.
     pub txid: Txid,
     /// The confirmation status.
@@ -105,9 +105,9 @@ pub struct WalletTx {
     /// number of `debits` if the wallet has no record of a parent.
     pub(super) own_inputs: usize,
     /// The outputs that pay the wallet.
-    pub credits: Box<[Payee]>,
+    pub(crate) credits: Box<[Payee]>,
     /// The wallet outputs that the transaction spends.
-    pub debits: Box<[(OutPoint, Coin)]>,
+    pub(crate) debits: Box<[(OutPoint, Coin)]>,
     /// The outputs that pay others; empty unless the transaction [is outgoing](Self::is_outgoing).
     pub payees: Box<[Payee]>,
     /// The fee, known only if all inputs are the wallet's.
@@ -117,7 +117,7 @@ pub struct WalletTx {
 impl WalletTx {
     /// Returns the outpoint of one of the transaction's outputs.
     #[must_use]
-    pub const fn outpoint(&self, output: &Payee) -> OutPoint {
+    pub(crate) const fn outpoint(&self, output: &Payee) -> OutPoint {
         OutPoint {
             txid: self.txid,
             vout: output.vout,
@@ -193,7 +193,7 @@ impl WalletTx {
 
     /// Returns whether the wallet sent the transaction or funds at least one of its inputs.
     #[must_use]
-    pub fn is_outgoing(&self) -> bool {
+    pub(crate) fn is_outgoing(&self) -> bool {
         self.is_own || !self.debits.is_empty()
     }
 
@@ -208,7 +208,7 @@ impl WalletTx {
     /// Returns the net effect on the wallet's balance, in satoshis: credits minus debits. If the
     /// debits are not all known, returns minus the amount paid to others, which excludes the fee.
     #[must_use]
-    pub fn balance_change(&self) -> i128 {
+    pub(crate) fn balance_change(&self) -> i128 {
         let sum = |outputs: &[Payee]| -> u64 { outputs.iter().map(|it| it.value.units()).sum() };
         if self.own_inputs > self.debits.len() || (self.is_own && self.debits.is_empty()) {
             return -i128::from(sum(&self.payees));

@@ -300,7 +300,7 @@ impl Response {
     /// Returns buffers whose concatenation equals [`Self::encode`]. Raw blocks are moved into their
     /// own buffers without copying, so a multi-megabyte response is in memory only once and can be
     /// freed as it is sent.
-    pub fn into_pieces(self, protocol: Protocol) -> Vec<Vec<u8>> {
+    pub(crate) fn into_pieces(self, protocol: Protocol) -> Vec<Vec<u8>> {
         match self {
             Self::RawBlocks(blocks) => hinted_blocks::encode_version_1(blocks),
             Self::HintedBlocks(response) => response.into_pieces(),

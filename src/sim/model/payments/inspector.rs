@@ -33,7 +33,7 @@ const ROUND: u32 = 100_000;
 const FOLLOWING: usize = 2;
 
 /// BIP22's response to a block that is stored on a side branch.
-pub const SIDE_BRANCH: &str = "inconclusive";
+pub(crate) const SIDE_BRANCH: &str = "inconclusive";
 
 /// A real or a simulated node.
 pub trait InspectedNode {

@@ -7,6 +7,6 @@ mod transaction;
 
 pub use funding::Funding;
 pub use history::{History, Made, with_fee};
-pub(crate) use inspector::solve;
-pub use inspector::{InspectedNode, Inspector, SIDE_BRANCH};
+pub use inspector::{InspectedNode, Inspector};
+pub(crate) use inspector::{SIDE_BRANCH, solve};
 pub use transaction::{Utxo, size, total, unsigned};

@@ -53,7 +53,7 @@ struct FileToWrite<'a> {
 
 /// The contents of the peers file, with a flag for unsaved changes.
 #[derive(Debug)]
-pub struct PeerStore {
+pub(crate) struct PeerStore {
     path: PathBuf,
     table: AddressBook,
     anchors: Vec<String>,
@@ -191,7 +191,7 @@ impl PeerStore {
 ///
 /// # Errors
 /// Fails if the file cannot be read or parsed.
-pub fn check_peers_file(path: &Path) -> io::Result<()> {
+pub(crate) fn check_peers_file(path: &Path) -> io::Result<()> {
     read(path).map(drop)
 }
 

@@ -184,7 +184,7 @@ pub(crate) fn expire(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Dial
 }
 
 /// Lists the active bans.
-pub fn list(ctx: &Context, store: &PeerStore) -> Vec<BanInfo> {
+pub(crate) fn list(ctx: &Context, store: &PeerStore) -> Vec<BanInfo> {
     let bans = store.bans(ctx.chain.now()).into_iter();
     bans.map(|(target, ban)| BanInfo {
         target: target.to_string(),

@@ -487,7 +487,7 @@ fn journal_drops_large_transactions_once_they_are_buried() {
     sent[0].comment = "rent".to_owned();
     let mut wallet = Wallet::open(node.dir.path().join("wallet.json")).unwrap();
     wallet
-        .record_outgoing(reader.spec().chain_id(), &sent, |_| false)
+        .record_outgoing(reader.spec().chain_id(), &sent, None, |_| false)
         .unwrap();
     node.call("rescanblockchain", json!([]));
     assert_eq!(node.recorded().len(), 7);

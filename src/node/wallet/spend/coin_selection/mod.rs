@@ -14,13 +14,13 @@ use crate::wallet::error::PaymentError;
 
 /// Maximum size of a built transaction in bytes: Bitcoin Core's relay limit
 /// (`MAX_STANDARD_TX_WEIGHT` / 4).
-pub const MAX_TX_BYTES: u64 = 100_000;
+pub(crate) const MAX_TX_BYTES: u64 = 100_000;
 
 /// Version and lock time.
 const FIXED_BYTES: u64 = 4 + 4;
 /// Outpoint 36, script length 1, signature push 1 + 72, key push 1 + 33, sequence 4. A low-S DER
 /// signature has at most 71 bytes, plus one for the sighash type.
-pub const INPUT_BYTES: u64 = 36 + 1 + 73 + 34 + 4;
+pub(crate) const INPUT_BYTES: u64 = 36 + 1 + 73 + 34 + 4;
 /// Value 8, script length 1, script 25.
 pub(super) const OUTPUT_BYTES: u64 = 8 + 1 + 25;
 
@@ -75,7 +75,7 @@ impl FeeRate {
 
 /// The amount and constraints that a coin selection must satisfy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Target {
+pub(crate) struct Target {
     /// Sum of all recipients' amounts.
     pub amount: Amount,
     /// Number of recipients.
@@ -83,11 +83,11 @@ pub struct Target {
     /// The fee rate to pay.
     pub fee_rate: FeeRate,
     /// Whether the fee is subtracted from the recipients' amounts.
-    pub recipients_pay: bool,
+    pub(crate) recipients_pay: bool,
     /// The maximum transaction size in bytes, at most [`MAX_TX_BYTES`].
     pub max_bytes: u64,
     /// The least change in satoshis. A smaller remainder is added to the fee.
-    pub dust_limit: u64,
+    pub(crate) dust_limit: u64,
 }
 
 impl Target {
@@ -108,7 +108,7 @@ impl Target {
 /// The result of coin selection. The coins sum to amount + fee + change, minus any part of the fee
 /// that the recipients pay.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Selection {
+pub(crate) struct Selection {
     /// The selected coins, preselected ones first. Never empty.
     pub coins: Vec<WalletCoin>,
     /// The fee.

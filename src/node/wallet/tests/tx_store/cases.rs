@@ -368,7 +368,13 @@ fn disconnecting_conflict_reserves_input_again() {
     model.restart();
     reorg_to_empty_blocks(&mut model);
     let txid = model.sent[0].txid();
-    assert!(model.store.spenders(&coin).any(|spender| *spender == txid));
+    assert!(model.store.has_spender(&coin));
+    assert!(
+        model
+            .store
+            .all_spenders(coin)
+            .any(|spender| spender == txid)
+    );
     assert_eq!(model.store.balances().trusted, Amount::ZERO);
     assert_eq!(
         observable_state(&model.store),
@@ -469,7 +475,7 @@ fn outgoing_tx_reserves_input_restored_by_reorg() {
     for (height, block) in (1..).zip(&blocks) {
         store.connect(block.hash(), height, block, &owns);
     }
-    assert_eq!(Vec::from_iter(store.spenders(&coin)), [&payment.txid()]);
+    assert_eq!(Vec::from_iter(store.all_spenders(coin)), [payment.txid()]);
     assert_eq!(observable_state(&store), observable_state(&before));
 }
 

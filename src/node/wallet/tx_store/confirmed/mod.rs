@@ -342,14 +342,6 @@ impl Confirmed {
         Some(self.outputs.get(&output_key(point))?.spender?.0)
     }
 
-    /// Like [`Self::spender`], but only for a row that is in memory.
-    pub(super) fn borrowed_spender(&self, point: &OutPoint) -> Option<&Txid> {
-        match self.outputs.get(&output_key(point))? {
-            Cow::Borrowed(output) => Some(&output.spender.as_ref()?.0),
-            Cow::Owned(_) => None,
-        }
-    }
-
     pub(super) fn address(&self, hash: &PubkeyHash) -> Option<AddressRow> {
         self.addresses.get(hash.as_bytes()).map(Cow::into_owned)
     }

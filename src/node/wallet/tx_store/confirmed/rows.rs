@@ -60,11 +60,11 @@ pub(super) struct Location {
 }
 
 impl Location {
-    pub fn position(&self) -> Position {
+    pub(super) fn position(&self) -> Position {
         position(self.height, self.index)
     }
 
-    pub const fn status(&self) -> TxStatus {
+    pub(crate) const fn status(&self) -> TxStatus {
         TxStatus::Block {
             hash: BlockHash::from_bytes(self.block),
             height: self.height,
@@ -79,11 +79,11 @@ impl Location {
 pub(super) struct CoinRow(RawTxid, u32, Coin);
 
 impl CoinRow {
-    pub const fn new(point: OutPoint, coin: Coin) -> Self {
+    pub(super) const fn new(point: OutPoint, coin: Coin) -> Self {
         Self(RawTxid(point.txid), point.vout, coin)
     }
 
-    pub const fn parts(&self) -> (OutPoint, Coin) {
+    pub(crate) const fn parts(&self) -> (OutPoint, Coin) {
         let Self(RawTxid(txid), vout, coin) = *self;
         (OutPoint { txid, vout }, coin)
     }
@@ -130,7 +130,7 @@ pub(super) struct TxRow {
 impl TxRow {
     /// # Panics
     /// If the transaction is unconfirmed.
-    pub fn new(tx: &WalletTx) -> Self {
+    pub(super) fn new(tx: &WalletTx) -> Self {
         let TxStatus::Block {
             hash,
             height,
@@ -167,7 +167,7 @@ impl TxRow {
         }
     }
 
-    pub fn first_credit(&self) -> Option<CoinRow> {
+    pub(crate) fn first_credit(&self) -> Option<CoinRow> {
         let &(vout, hash, value) = self.credits.first()?;
         let coin = Coin {
             value,
@@ -178,7 +178,7 @@ impl TxRow {
         Some(CoinRow(self.txid, vout, coin))
     }
 
-    pub fn transaction(&self) -> WalletTx {
+    pub(super) fn transaction(&self) -> WalletTx {
         let payee = |&(vout, hash, value): &PayeeRow| Payee {
             vout,
             hash: PubkeyHash::from_bytes(hash),

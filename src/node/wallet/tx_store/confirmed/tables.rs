@@ -23,28 +23,28 @@ pub(super) struct Transactions {
 }
 
 impl Transactions {
-    pub fn get(&self, position: &Position) -> Option<Cow<'_, TxRow>> {
+    pub(super) fn get(&self, position: &Position) -> Option<Cow<'_, TxRow>> {
         match position {
             [.., 0, 0, 0, 0] => self.rewards.get(position),
             _ => self.payments.get(position),
         }
     }
 
-    pub fn insert(&mut self, row: TxRow) {
+    pub(super) fn insert(&mut self, row: TxRow) {
         match row.location.index {
             0 => self.rewards.insert(row.location.position(), row),
             _ => self.payments.insert(row.location.position(), row),
         }
     }
 
-    pub fn remove(&mut self, position: Position) {
+    pub(super) fn remove(&mut self, position: Position) {
         match position {
             [.., 0, 0, 0, 0] => self.rewards.remove(position),
             _ => self.payments.remove(position),
         }
     }
 
-    pub fn range(
+    pub(super) fn range(
         &self,
         keys: RangeInclusive<Position>,
         order: Order,
@@ -80,7 +80,7 @@ pub(super) struct CoinIndex<const ROWS: u8, const BITS: u8, const N: usize> {
 
 impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
     /// Adds a coin, or removes it if `row` is `None`.
-    pub fn set(&mut self, key: [u8; N], row: Option<CoinRow>) {
+    pub(super) fn set(&mut self, key: [u8; N], row: Option<CoinRow>) {
         if !key.ends_with(&[0; 8]) {
             return match row {
                 Some(row) => self.rows.insert(key, row),
@@ -98,7 +98,7 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
         }
     }
 
-    pub fn range(
+    pub(super) fn range(
         &self,
         keys: RangeInclusive<[u8; N]>,
         order: Order,

@@ -22,7 +22,7 @@ const MAX_HEADERS: usize = 2_000;
 const MAX_FULL_GOSSIP_BYTES: u64 = 64 << 10;
 
 /// A block that some host has mined.
-pub struct MinedBlock {
+pub(crate) struct MinedBlock {
     pub header: BlockHeader,
     /// The header chain that ends at this block.
     pub chain: HeaderChain,
@@ -31,16 +31,16 @@ pub struct MinedBlock {
 }
 
 /// Every block in the simulation.
-pub struct BlockStore {
+pub(crate) struct BlockStore {
     pub spec: Arc<ChainSpec>,
     pub genesis: BlockHash,
     blocks: HashMap<BlockHash, MinedBlock>,
     /// Blocks that fail validation once they are downloaded.
-    pub invalid_bodies: HashSet<BlockHash>,
+    pub(crate) invalid_bodies: HashSet<BlockHash>,
 }
 
 impl BlockStore {
-    pub fn new(spec: ChainSpec) -> Self {
+    pub(crate) fn new(spec: ChainSpec) -> Self {
         let chain = HeaderChain::from_genesis(&spec);
         let genesis = chain.hash();
         let genesis_block = MinedBlock {
@@ -56,28 +56,28 @@ impl BlockStore {
         }
     }
 
-    pub fn get(&self, hash: &BlockHash) -> &MinedBlock {
+    pub(crate) fn get(&self, hash: &BlockHash) -> &MinedBlock {
         &self.blocks[hash]
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.blocks.len()
     }
 
-    pub fn height(&self, hash: &BlockHash) -> u32 {
+    pub(crate) fn height(&self, hash: &BlockHash) -> u32 {
         self.get(hash).chain.height()
     }
 
-    pub fn work(&self, hash: &BlockHash) -> Work {
+    pub(crate) fn work(&self, hash: &BlockHash) -> Work {
         self.get(hash).chain.work()
     }
 
-    pub fn is_gossiped_in_full(&self, hash: &BlockHash) -> bool {
+    pub(crate) fn is_gossiped_in_full(&self, hash: &BlockHash) -> bool {
         self.get(hash).bytes <= MAX_FULL_GOSSIP_BYTES
     }
 
     /// Returns the status that a peer with this tip would advertise.
-    pub fn status(&self, hash: &BlockHash) -> PeerStatus {
+    pub(crate) fn status(&self, hash: &BlockHash) -> PeerStatus {
         PeerStatus {
             best_hash: *hash,
             best_height: self.height(hash),
@@ -87,7 +87,13 @@ impl BlockStore {
 
     /// Mines a child of `parent` with timestamp `time`, or the earliest valid timestamp if that is
     /// later.
-    pub fn mine(&mut self, parent: &BlockHash, time: u64, salt: u64, bytes: u64) -> BlockHash {
+    pub(crate) fn mine(
+        &mut self,
+        parent: &BlockHash,
+        time: u64,
+        salt: u64,
+        bytes: u64,
+    ) -> BlockHash {
         let chain = &self.get(parent).chain;
         let earliest = chain.tip_context().median_time_past + 1;
         let mut root = [0; 32];
@@ -108,7 +114,7 @@ impl BlockStore {
     }
 
     /// Adds a block whose parent is in the store.
-    pub fn insert(&mut self, header: BlockHeader, bytes: u64) -> BlockHash {
+    pub(crate) fn insert(&mut self, header: BlockHeader, bytes: u64) -> BlockHash {
         let mut chain = self.get(&header.prev_block).chain.clone();
         let hash = header.hash();
         chain.extend(&self.spec, &header, &hash, u64::MAX).unwrap();
@@ -124,7 +130,7 @@ impl BlockStore {
 
 /// The headers and blocks that one host has stored.
 #[derive(Clone)]
-pub struct Chain {
+pub(crate) struct Chain {
     headers: HashSet<BlockHash>,
     bodies: HashSet<BlockHash>,
     /// Blocks whose own and ancestors' bodies are all stored.
@@ -138,7 +144,7 @@ pub struct Chain {
 }
 
 impl Chain {
-    pub fn new(genesis: BlockHash) -> Self {
+    pub(crate) fn new(genesis: BlockHash) -> Self {
         let only = HashSet::from([genesis]);
         Self {
             headers: only.clone(),
@@ -151,24 +157,24 @@ impl Chain {
         }
     }
 
-    pub fn tip(&self) -> BlockHash {
+    pub(crate) fn tip(&self) -> BlockHash {
         self.active[self.active.len() - 1]
     }
 
-    pub fn has_header(&self, hash: &BlockHash) -> bool {
+    pub(crate) fn has_header(&self, hash: &BlockHash) -> bool {
         self.headers.contains(hash)
     }
 
-    pub fn has_body(&self, hash: &BlockHash) -> bool {
+    pub(crate) fn has_body(&self, hash: &BlockHash) -> bool {
         self.bodies.contains(hash)
     }
 
-    pub fn header_count(&self) -> usize {
+    pub(crate) fn header_count(&self) -> usize {
         self.headers.len()
     }
 
     /// Validates and stores a header. `now` is the host's clock.
-    pub fn accept_header(
+    pub(crate) fn accept_header(
         &mut self,
         block_store: &BlockStore,
         hash: &BlockHash,
@@ -192,7 +198,7 @@ impl Chain {
     }
 
     /// Stores a block body and activates the best chain. Use [`Chain::tip`] to detect a tip change.
-    pub fn accept_body(
+    pub(crate) fn accept_body(
         &mut self,
         block_store: &BlockStore,
         hash: &BlockHash,
@@ -225,7 +231,7 @@ impl Chain {
     }
 
     /// Stores a chain of small blocks.
-    pub fn extend(&mut self, block_store: &mut BlockStore, headers: &[BlockHeader]) {
+    pub(crate) fn extend(&mut self, block_store: &mut BlockStore, headers: &[BlockHeader]) {
         for header in headers {
             let hash = block_store.insert(*header, 300);
             self.headers.insert(hash);
@@ -235,7 +241,7 @@ impl Chain {
         self.choose_tips(block_store);
     }
 
-    pub fn invalidate(&mut self, block_store: &BlockStore, hash: BlockHash) {
+    pub(crate) fn invalidate(&mut self, block_store: &BlockStore, hash: BlockHash) {
         self.invalid.insert(hash);
         for hash in self
             .headers
@@ -253,7 +259,7 @@ impl Chain {
     }
 
     /// Finds the best header and the active chain again.
-    pub fn choose_tips(&mut self, block_store: &BlockStore) {
+    pub(crate) fn choose_tips(&mut self, block_store: &BlockStore) {
         let [best, tip] = [&self.headers, &self.linked].map(|blocks| {
             let valid = blocks.difference(&self.invalid);
             *valid.max_by_key(|it| (block_store.work(it), *it)).unwrap()
@@ -273,15 +279,15 @@ impl Chain {
     }
 
     /// Returns the active chain's block at a height.
-    pub fn active_at(&self, height: u32) -> BlockHash {
+    pub(crate) fn active_at(&self, height: u32) -> BlockHash {
         self.active[height as usize]
     }
 
-    pub fn is_active(&self, block_store: &BlockStore, hash: &BlockHash) -> bool {
+    pub(crate) fn is_active(&self, block_store: &BlockStore, hash: &BlockHash) -> bool {
         self.active.get(block_store.height(hash) as usize) == Some(hash)
     }
 
-    pub fn snapshot(
+    pub(crate) fn snapshot(
         &self,
         block_store: &BlockStore,
         candidate_tips: &CandidateTips,
@@ -349,7 +355,7 @@ impl Chain {
     }
 
     /// Returns the active chain's headers after the first `locator` hash that is on it.
-    pub fn headers_after(
+    pub(crate) fn headers_after(
         &self,
         block_store: &BlockStore,
         locator: &[BlockHash],

@@ -27,7 +27,7 @@ const MAX_MINING_LAG: u32 = 6;
 const SALT: [u8; 32] = [42; 32];
 
 /// A background validation task.
-pub enum Task {
+pub(crate) enum Task {
     Headers {
         peer: PeerKey,
         headers: Vec<BlockHeader>,
@@ -45,7 +45,7 @@ pub enum Task {
 
 impl World {
     /// Feeds an event to the host's sync state machine and executes the resulting actions.
-    pub fn sync_event(&mut self, host: usize, event: SyncEvent) {
+    pub(crate) fn sync_event(&mut self, host: usize, event: SyncEvent) {
         let time = self.hosts[host].uptime(self.now);
         if let SyncEvent::HeadersReceived { request, .. }
         | SyncEvent::BlocksReceived { request, .. }
@@ -58,7 +58,7 @@ impl World {
         self.execute_all(host, actions);
     }
 
-    pub fn tick(&mut self, host: usize) {
+    pub(crate) fn tick(&mut self, host: usize) {
         let time = self.hosts[host].uptime(self.now);
         if !self.is_scripted {
             self.report_traffic(host);
@@ -72,7 +72,7 @@ impl World {
         }
     }
 
-    pub fn execute_all(&mut self, host: usize, actions: Vec<SyncAction>) {
+    pub(crate) fn execute_all(&mut self, host: usize, actions: Vec<SyncAction>) {
         for action in actions {
             self.execute(host, action);
         }
@@ -288,7 +288,7 @@ impl World {
     }
 
     /// Completes a background validation task.
-    pub fn complete_task(&mut self, host: usize, task: Task) {
+    pub(crate) fn complete_task(&mut self, host: usize, task: Task) {
         match task {
             Task::Headers {
                 peer,
@@ -465,7 +465,7 @@ impl World {
     }
 
     /// Sends the host's status to all peers, which respond with theirs.
-    pub fn broadcast_status(&mut self, host: usize) {
+    pub(crate) fn broadcast_status(&mut self, host: usize) {
         let status = self.hosts[host].advertised_status(&self.block_store);
         let links: Vec<usize> = self.hosts[host].peers.values().copied().collect();
         for link in links {
@@ -482,7 +482,7 @@ impl World {
     }
 
     /// Mines a block, unless the host is down or knows that it is behind. Returns whether it mined.
-    pub fn mine(&mut self, host: usize) -> bool {
+    pub(crate) fn mine(&mut self, host: usize) -> bool {
         let miner = &self.hosts[host];
         if !miner.up || miner.sync.blocks_behind() > MAX_MINING_LAG {
             return false;
@@ -504,7 +504,7 @@ impl World {
     }
 
     /// Handles a message from a peer.
-    pub fn receive(&mut self, host: usize, peer: PeerKey, link: usize, message: Message) {
+    pub(crate) fn receive(&mut self, host: usize, peer: PeerKey, link: usize, message: Message) {
         match message {
             Message::Status {
                 status,
@@ -614,7 +614,13 @@ impl World {
         );
     }
 
-    pub fn validate_gossip(&mut self, host: usize, peer: PeerKey, hash: BlockHash, is_full: bool) {
+    pub(crate) fn validate_gossip(
+        &mut self,
+        host: usize,
+        peer: PeerKey,
+        hash: BlockHash,
+        is_full: bool,
+    ) {
         let now = self.hosts[host].unix(self.now);
         let before = self.hosts[host].chain.tip();
         let chain = &mut self.hosts[host].chain;

@@ -18,47 +18,47 @@ use crate::network::sync::{
 /// Unix time at the start of every simulation.
 const EPOCH: u64 = 1_700_000_000;
 
-pub struct Host {
+pub(crate) struct Host {
     pub number: usize,
     pub behaviour: Behaviour,
     pub share: u64,
     /// Offset of the host's clock, in seconds.
-    pub clock_error: i64,
+    pub(crate) clock_error: i64,
     pub up: bool,
     /// Incremented on every crash and start, so that events scheduled before a crash are discarded.
-    pub incarnation: u64,
+    pub(crate) incarnation: u64,
     started: u64,
     pub chain: Chain,
     pub sync: Sync,
     stamp: u64,
-    pub candidate_tips: CandidateTips,
+    pub(crate) candidate_tips: CandidateTips,
     /// The link index of each connected peer.
     pub peers: BTreeMap<PeerKey, usize>,
     /// Blocks sent or received by gossip, and whether in full.
     pub gossiped: HashSet<(BlockHash, bool)>,
-    pub snapshot_due: bool,
+    pub(crate) snapshot_due: bool,
     pub syncing: bool,
     pub scores: Scores,
     pub banned: BTreeSet<usize>,
     /// The blocks that sync has submitted, and whose validation has not ended.
     pub validating: Vec<BlockHash>,
     /// The tips of a flooding host's fabricated branches.
-    pub fake_tips: Vec<BlockHash>,
+    pub(crate) fake_tips: Vec<BlockHash>,
     pub floods: usize,
     /// The requests that the host has received, and the headers that it has sent in response.
     pub requests: u64,
-    pub headers_sent: usize,
+    pub(crate) headers_sent: usize,
     /// Maximum blocks per response.
     pub max_blocks: usize,
     /// The response time of a scripted peer.
     pub delay: u64,
-    pub open_requests: BTreeMap<RequestId, OpenRequest>,
+    pub(crate) open_requests: BTreeMap<RequestId, OpenRequest>,
     /// The bytes of the messages that have been delivered to the host.
     pub received: u64,
 }
 
 impl Host {
-    pub fn new(
+    pub(crate) fn new(
         number: usize,
         behaviour: Behaviour,
         share: u64,
@@ -95,12 +95,12 @@ impl Host {
         }
     }
 
-    pub fn is_honest(&self) -> bool {
+    pub(crate) fn is_honest(&self) -> bool {
         self.behaviour == Behaviour::Honest
     }
 
     /// Crashes the host. Unless `keeps_disk` is set, its chain is lost too.
-    pub fn crash(&mut self, block_store: &BlockStore, keeps_disk: bool) {
+    pub(crate) fn crash(&mut self, block_store: &BlockStore, keeps_disk: bool) {
         self.up = false;
         self.incarnation += 1;
         self.peers.clear();
@@ -109,7 +109,7 @@ impl Host {
         }
     }
 
-    pub fn start(&mut self, block_store: &BlockStore, now: u64) {
+    pub(crate) fn start(&mut self, block_store: &BlockStore, now: u64) {
         self.up = true;
         self.incarnation += 1;
         self.started = now;
@@ -129,18 +129,18 @@ impl Host {
     }
 
     /// Returns the host's uptime in milliseconds.
-    pub fn uptime(&self, now: u64) -> u64 {
+    pub(crate) fn uptime(&self, now: u64) -> u64 {
         now - self.started
     }
 
     /// Returns the host's wall clock, as Unix time.
-    pub fn unix(&self, now: u64) -> u64 {
+    pub(crate) fn unix(&self, now: u64) -> u64 {
         (EPOCH + now / 1_000).saturating_add_signed(self.clock_error)
     }
 
     /// Takes a chain snapshot for the sync state machine. `peer_tip` is a tip that a peer has just
     /// proved to have.
-    pub fn snapshot(
+    pub(crate) fn snapshot(
         &mut self,
         block_store: &BlockStore,
         peer_tip: Option<BlockHash>,
@@ -151,12 +151,12 @@ impl Host {
             .snapshot(block_store, &self.candidate_tips, self.stamp)
     }
 
-    pub fn snapshot_event(&mut self, block_store: &BlockStore) -> SyncEvent {
+    pub(crate) fn snapshot_event(&mut self, block_store: &BlockStore) -> SyncEvent {
         SyncEvent::Snapshot(self.snapshot(block_store, None))
     }
 
     /// Returns the status that the host advertises, which a malicious host may inflate.
-    pub fn advertised_status(&self, block_store: &BlockStore) -> PeerStatus {
+    pub(crate) fn advertised_status(&self, block_store: &BlockStore) -> PeerStatus {
         let actual = block_store.status(&self.chain.tip());
         match self.behaviour {
             Behaviour::InflatesWork | Behaviour::Floods => PeerStatus {
@@ -179,7 +179,7 @@ impl Host {
 }
 
 /// Returns the peer ID under which a host is scored.
-pub fn peer_id(host: usize) -> PeerId {
+pub(super) fn peer_id(host: usize) -> PeerId {
     // The multihash encoding of an Ed25519 public key. A peer ID need not hold a valid curve point.
     let mut bytes = [&[0x00, 0x24, 0x08, 0x01, 0x12, 0x20][..], &[0; 32]].concat();
     bytes[6..14].copy_from_slice(&(host as u64).to_le_bytes());

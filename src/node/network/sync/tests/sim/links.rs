@@ -6,7 +6,7 @@ use crate::network::sync::{PeerKey, PeerStatus, RequestId};
 
 /// A simulated P2P message.
 #[derive(Debug, Clone)]
-pub enum Message {
+pub(crate) enum Message {
     /// The status handshake, and each later status poll.
     Status {
         status: PeerStatus,
@@ -40,7 +40,7 @@ pub enum Message {
 
 /// A link between two hosts, which reconnect whenever possible.
 #[derive(Default)]
-pub struct Link {
+pub(crate) struct Link {
     pub ends: [usize; 2],
     /// One-way latency in milliseconds.
     pub latency: u64,
@@ -51,13 +51,13 @@ pub struct Link {
     /// The current connection, if any.
     pub session: Option<Session>,
     /// Per direction, the time at which all queued messages have been sent.
-    pub busy_until: [u64; 2],
+    pub(crate) busy_until: [u64; 2],
     /// Set while a dial is scheduled.
     pub dialling: bool,
 }
 
 #[derive(Clone, Copy)]
-pub struct Session {
+pub(crate) struct Session {
     pub number: u64,
     /// The key under which each end knows the other.
     pub keys: [PeerKey; 2],
@@ -65,11 +65,11 @@ pub struct Session {
 
 impl Link {
     /// Returns which end of the link `host` is: 0 or 1.
-    pub fn end(&self, host: usize) -> usize {
+    pub(crate) fn end(&self, host: usize) -> usize {
         usize::from(self.ends[1] == host)
     }
 
-    pub fn other(&self, host: usize) -> usize {
+    pub(crate) fn other(&self, host: usize) -> usize {
         self.ends[1 - self.end(host)]
     }
 }

@@ -11,5 +11,7 @@ mod scripted;
 mod traffic;
 mod world;
 
-pub use plan::{Behaviour, END, LAST_BLOCKS, SECOND};
-pub use world::{Report, World};
+pub(super) use plan::END;
+pub(crate) use plan::{Behaviour, LAST_BLOCKS, SECOND};
+pub(super) use world::Report;
+pub(crate) use world::World;

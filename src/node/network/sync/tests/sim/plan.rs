@@ -4,45 +4,45 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 /// One second, in the simulation's unit of milliseconds.
-pub const SECOND: u64 = 1_000;
+pub(crate) const SECOND: u64 = 1_000;
 /// Time by which all scheduled failures have ended.
-pub const FAILURES_END: u64 = 300 * SECOND;
+pub(crate) const FAILURES_END: u64 = 300 * SECOND;
 /// Time at which regular mining stops.
-pub const LAST_BLOCKS: u64 = 320 * SECOND;
+pub(crate) const LAST_BLOCKS: u64 = 320 * SECOND;
 /// Time of one final block, which breaks ties between tips of equal work.
-pub const TIE_BREAKER: u64 = 480 * SECOND;
+pub(crate) const TIE_BREAKER: u64 = 480 * SECOND;
 /// Deadline for convergence. It allows for an unresponsive peer to be backed off for one minute and
 /// then for two.
-pub const END: u64 = 720 * SECOND;
+pub(crate) const END: u64 = 720 * SECOND;
 
 /// A seeded random number generator that gives the same sequence on every machine.
 #[derive(Clone)]
-pub struct SimRng(ChaCha8Rng);
+pub(crate) struct SimRng(ChaCha8Rng);
 
 impl SimRng {
-    pub fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self(ChaCha8Rng::seed_from_u64(seed))
     }
 
-    pub fn next(&mut self) -> u64 {
+    pub(crate) fn next(&mut self) -> u64 {
         self.0.next_u64()
     }
 
     /// Returns a number in `0..end`.
-    pub fn below(&mut self, end: u64) -> u64 {
+    pub(crate) fn below(&mut self, end: u64) -> u64 {
         self.next() % end.max(1)
     }
 
-    pub fn between(&mut self, min: u64, max: u64) -> u64 {
+    pub(crate) fn between(&mut self, min: u64, max: u64) -> u64 {
         min + self.below(max - min + 1)
     }
 
-    pub fn one_in(&mut self, n: u64) -> bool {
+    pub(crate) fn one_in(&mut self, n: u64) -> bool {
         self.below(n) == 0
     }
 
     /// Returns an exponentially distributed delay with the given mean.
-    pub fn exponential_delay(&mut self, mean: u64) -> u64 {
+    pub(crate) fn exponential_delay(&mut self, mean: u64) -> u64 {
         let unit = (self.next() >> 11) as f64 / (1_u64 << 53) as f64;
         // `libm` and rounding to milliseconds keep the result identical on every platform.
         (-libm::log(1.0 - unit) * mean as f64).round() as u64
@@ -51,7 +51,7 @@ impl SimRng {
 
 /// The behaviour of a host: honest, or one kind of attack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Behaviour {
+pub(crate) enum Behaviour {
     Honest,
     /// Exchanges status messages but responds to nothing else.
     Silent,
@@ -85,7 +85,7 @@ pub enum Behaviour {
 
 /// A scheduled failure or recovery.
 #[derive(Debug, Clone)]
-pub enum ScheduledChange {
+pub(crate) enum ScheduledChange {
     /// Partitions the network. The flags give each host's side.
     Partition(Vec<bool>),
     Heal,
@@ -103,8 +103,8 @@ pub enum ScheduledChange {
 }
 
 /// The scenario of one simulation.
-pub struct Plan {
-    pub behaviours: Vec<Behaviour>,
+pub(super) struct Plan {
+    pub(crate) behaviours: Vec<Behaviour>,
     /// Relative hash rate of each host.
     pub shares: Vec<u64>,
     /// Links as `(hosts, latency, bandwidth, loss)`.
@@ -114,14 +114,14 @@ pub struct Plan {
     /// Length of the initial chain, which all hosts except late joiners start with.
     pub history: u64,
     /// Whether the initial blocks are large: a few fill a response and take seconds on most links.
-    pub has_large_blocks: bool,
+    pub(crate) has_large_blocks: bool,
     /// Mean block interval, in milliseconds.
     pub spacing: u64,
 }
 
 impl Plan {
     /// Generates a scenario with `hosts` hosts, or with a random number of them.
-    pub fn new(rng: &mut SimRng, hosts: Option<usize>) -> Self {
+    pub(super) fn new(rng: &mut SimRng, hosts: Option<usize>) -> Self {
         let count = hosts.unwrap_or_else(|| match rng.below(20) {
             0 => rng.between(21, 40) as usize,
             _ => rng.between(5, 20) as usize,

@@ -12,7 +12,7 @@ use crate::wire::limits::BLOCKS_SOFT_LIMIT;
 
 impl World {
     /// Returns `None` if the host lets the request time out.
-    pub fn respond(&mut self, host: usize, message: Message) -> Option<Message> {
+    pub(crate) fn respond(&mut self, host: usize, message: Message) -> Option<Message> {
         let server = &mut self.hosts[host];
         server.requests += 1;
         let is_limited =

@@ -16,7 +16,7 @@ fn new_host(number: usize, behaviour: Behaviour, store: &BlockStore) -> Host {
 }
 
 impl World {
-    pub fn scripted(spec: ChainSpec) -> Self {
+    pub(crate) fn scripted(spec: ChainSpec) -> Self {
         let store = BlockStore::new(spec);
         let host = new_host(0, Behaviour::Honest, &store);
         let mut world = Self::of(store, vec![host]);
@@ -25,32 +25,32 @@ impl World {
         world
     }
 
-    pub fn sync(&mut self) -> &mut Sync {
+    pub(crate) fn sync(&mut self) -> &mut Sync {
         &mut self.hosts[0].sync
     }
 
-    pub fn event(&mut self, event: SyncEvent) {
+    pub(crate) fn event(&mut self, event: SyncEvent) {
         self.sync_event(0, event);
     }
 
     /// The number of stored headers, without that of the genesis block.
-    pub fn header_count(&self) -> usize {
+    pub(crate) fn header_count(&self) -> usize {
         self.hosts[0].chain.header_count() - 1
     }
 
-    pub fn tip(&self) -> (u32, BlockHash) {
+    pub(crate) fn tip(&self) -> (u32, BlockHash) {
         let tip = self.hosts[0].chain.tip();
         (self.block_store.height(&tip), tip)
     }
 
     /// Adds blocks directly to the host's chain.
-    pub fn own(&mut self, chain: &[BlockHeader]) {
+    pub(crate) fn own(&mut self, chain: &[BlockHeader]) {
         self.hosts[0].chain.extend(&mut self.block_store, chain);
         self.dispatch(SimEvent::Snapshot(0, 0));
     }
 
     /// Simulates `invalidateblock`.
-    pub fn invalidate(&mut self, hash: BlockHash) {
+    pub(crate) fn invalidate(&mut self, hash: BlockHash) {
         let Host { chain, sync, .. } = &mut self.hosts[0];
         chain.invalidate(&self.block_store, hash);
         sync.on_validity_changed(|hash| chain.invalid.contains(hash));
@@ -58,7 +58,7 @@ impl World {
     }
 
     /// Simulates `reconsiderblock` for all invalid blocks.
-    pub fn reconsider(&mut self) {
+    pub(crate) fn reconsider(&mut self) {
         self.block_store.invalid_bodies.clear();
         self.hosts[0].chain.invalid.clear();
         self.hosts[0].chain.choose_tips(&self.block_store);
@@ -66,13 +66,13 @@ impl World {
         self.dispatch(SimEvent::Snapshot(0, 0));
     }
 
-    pub fn set_reconstructions(&mut self, list: Vec<Reconstructing>) {
+    pub(crate) fn set_reconstructions(&mut self, list: Vec<Reconstructing>) {
         let actions = self.hosts[0].sync.set_reconstructions(ms(self.now), list);
         self.execute_all(0, actions);
     }
 
     /// Adds a peer. Peers are numbered from 1, and a peer's key is its host number.
-    pub fn connect(&mut self, chain: &[BlockHeader], behaviour: Behaviour) -> PeerKey {
+    pub(crate) fn connect(&mut self, chain: &[BlockHeader], behaviour: Behaviour) -> PeerKey {
         let number = self.hosts.len();
         let keys = [PeerKey(number as u64); 2];
         self.hosts
@@ -87,31 +87,36 @@ impl World {
         keys[0]
     }
 
-    pub fn disconnect(&mut self, peer: PeerKey) {
+    pub(crate) fn disconnect(&mut self, peer: PeerKey) {
         self.in_flight.retain(|_, to| *to != peer);
         self.close(self.hosts[0].peers[&peer]);
         self.run(self.now);
     }
 
-    pub fn peer(&mut self, peer: PeerKey) -> &mut Host {
+    pub(crate) fn peer(&mut self, peer: PeerKey) -> &mut Host {
         &mut self.hosts[peer.0 as usize]
     }
 
     /// Replaces a peer's chain, and delivers its new status.
-    pub fn set_chain(&mut self, peer: PeerKey, chain: &[BlockHeader]) {
+    pub(crate) fn set_chain(&mut self, peer: PeerKey, chain: &[BlockHeader]) {
         self.set_chain_silently(peer, chain);
         let status = self.hosts[peer.0 as usize].advertised_status(&self.block_store);
         self.event(SyncEvent::PeerStatus { peer, status });
     }
 
-    pub fn set_chain_silently(&mut self, peer: PeerKey, headers: &[BlockHeader]) {
+    pub(crate) fn set_chain_silently(&mut self, peer: PeerKey, headers: &[BlockHeader]) {
         let mut chain = Chain::new(self.block_store.genesis);
         chain.extend(&mut self.block_store, headers);
         self.peer(peer).chain = chain;
     }
 
     /// Builds the response at once, and delivers it after the peer's delay. Returns whether there is one.
-    pub fn request_from_script(&mut self, peer: PeerKey, id: RequestId, request: Message) -> bool {
+    pub(crate) fn request_from_script(
+        &mut self,
+        peer: PeerKey,
+        id: RequestId,
+        request: Message,
+    ) -> bool {
         self.in_flight.insert(id, peer);
         self.report.max_requests = self.report.max_requests.max(self.in_flight.len());
         if let Message::GetBlocks { hashes, .. } = &request {

@@ -9,7 +9,7 @@ use crate::network::sync::{Arrivals, RequestId};
 use crate::network::testing::ms;
 
 /// A request whose response has not been delivered.
-pub struct OpenRequest {
+pub(crate) struct OpenRequest {
     link: usize,
     counter: ReceivedBytes,
     meter: ResponseMeter,
@@ -18,7 +18,7 @@ pub struct OpenRequest {
 }
 
 impl World {
-    pub fn open_request(&mut self, host: usize, link: usize, request: RequestId) {
+    pub(crate) fn open_request(&mut self, host: usize, link: usize, request: RequestId) {
         let (host, counter) = (&mut self.hosts[host], ReceivedBytes::default());
         let open = OpenRequest {
             link,
@@ -30,7 +30,13 @@ impl World {
     }
 
     /// Records when a message arrives at `host`, if it is a response.
-    pub fn start_transit(&mut self, host: usize, message: &Message, time: Range<u64>, bytes: u64) {
+    pub(crate) fn start_transit(
+        &mut self,
+        host: usize,
+        message: &Message,
+        time: Range<u64>,
+        bytes: u64,
+    ) {
         if let Message::Headers { request, .. } | Message::Blocks { request, .. } = message
             && let Some(open) = self.hosts[host].open_requests.get_mut(request)
         {
@@ -39,13 +45,13 @@ impl World {
     }
 
     /// Whether the bytes of a response keep its request from timing out.
-    pub fn is_arriving(&self, host: usize, request: RequestId) -> bool {
+    pub(crate) fn is_arriving(&self, host: usize, request: RequestId) -> bool {
         let open = self.hosts[host].open_requests.get(&request);
         let transit = open.filter(|it| !self.is_cut(it.link));
         transit.is_some_and(|it| it.transit.as_ref().is_some_and(|it| self.now <= it.0.end))
     }
 
-    pub fn report_traffic(&mut self, number: usize) {
+    pub(crate) fn report_traffic(&mut self, number: usize) {
         let (mut arriving, mut arrivals) = (Vec::new(), Arrivals::default());
         let now = ms(self.hosts[number].uptime(self.now));
         let mut requests = std::mem::take(&mut self.hosts[number].open_requests);

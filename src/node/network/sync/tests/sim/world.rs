@@ -20,7 +20,7 @@ const SCRIPTED_TICK: u64 = 100;
 const POLL: u64 = 10 * SECOND;
 
 /// A scheduled simulation event.
-pub enum SimEvent {
+pub(crate) enum SimEvent {
     Deliver {
         link: usize,
         session: u64,
@@ -53,9 +53,9 @@ pub enum SimEvent {
 }
 
 /// The state of a running simulation.
-pub struct World {
+pub(crate) struct World {
     pub now: u64,
-    pub block_store: BlockStore,
+    pub(crate) block_store: BlockStore,
     pub hosts: Vec<Host>,
     pub links: Vec<Link>,
     pub rng: SimRng,
@@ -66,13 +66,13 @@ pub struct World {
     last_peer_key: u64,
     pub trace: u64,
     /// Time since which all honest hosts have had the same tip, after the failures ended.
-    pub converged_at: Option<u64>,
+    pub(crate) converged_at: Option<u64>,
     pub report: Report,
     /// Minimum chain work.
     pub minimum: Work,
     /// Whether only host 0 runs sync. The remaining fields then record what it does.
-    pub is_scripted: bool,
-    pub misbehaviors: Vec<(PeerKey, SyncMisbehavior)>,
+    pub(crate) is_scripted: bool,
+    pub(crate) misbehaviors: Vec<(PeerKey, SyncMisbehavior)>,
     /// Number of blocks requested, per peer.
     pub requested: BTreeMap<PeerKey, usize>,
     pub in_flight: BTreeMap<RequestId, PeerKey>,
@@ -80,24 +80,24 @@ pub struct World {
 
 /// Statistics of a run.
 #[derive(Debug, Default, Clone)]
-pub struct Report {
+pub(crate) struct Report {
     pub messages: u64,
     pub blocks: u64,
     pub reorgs: u64,
     pub deepest_reorg: u32,
-    pub presyncs: u64,
+    pub(crate) presyncs: u64,
     pub bans: u64,
     /// Ticks at which a response was still arriving.
-    pub slow_responses: u64,
-    pub max_requests: usize,
-    pub max_validating: usize,
-    pub max_held_bytes: usize,
-    pub max_presync_bytes: usize,
+    pub(crate) slow_responses: u64,
+    pub(crate) max_requests: usize,
+    pub(crate) max_validating: usize,
+    pub(crate) max_held_bytes: usize,
+    pub(crate) max_presync_bytes: usize,
 }
 
 impl Report {
     /// Merges another report: adds the counters and keeps the maximums.
-    pub fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         self.messages += other.messages;
         self.blocks += other.blocks;
         self.reorgs += other.reorgs;
@@ -113,7 +113,7 @@ impl Report {
 }
 
 impl World {
-    pub fn new(seed: u64, hosts: Option<usize>) -> Self {
+    pub(crate) fn new(seed: u64, hosts: Option<usize>) -> Self {
         let mut rng = SimRng::new(seed);
         let plan = Plan::new(&mut rng, hosts);
         let mut block_store = BlockStore::new(ChainSpec::regtest());
@@ -172,7 +172,7 @@ impl World {
     }
 
     /// A world without links or events.
-    pub fn of(block_store: BlockStore, hosts: Vec<Host>) -> Self {
+    pub(crate) fn of(block_store: BlockStore, hosts: Vec<Host>) -> Self {
         Self {
             now: 0,
             block_store,
@@ -196,7 +196,7 @@ impl World {
     }
 
     /// Processes the events up to the time `until`.
-    pub fn run(&mut self, until: u64) {
+    pub(crate) fn run(&mut self, until: u64) {
         while let Some(next) = self.queue.first_entry().filter(|it| it.key().0 <= until) {
             self.now = next.key().0;
             let sim_event = next.remove();
@@ -205,30 +205,30 @@ impl World {
         self.now = until;
     }
 
-    pub fn at(&mut self, time: u64, sim_event: SimEvent) {
+    pub(crate) fn at(&mut self, time: u64, sim_event: SimEvent) {
         self.sequence += 1;
         self.queue.insert((time, self.sequence), sim_event);
     }
 
-    pub fn after(&mut self, delay: u64, sim_event: SimEvent) {
+    pub(crate) fn after(&mut self, delay: u64, sim_event: SimEvent) {
         self.at(self.now + delay, sim_event);
     }
 
     /// Mixes values into the FNV-1a trace hash, which shows whether two runs behaved identically.
-    pub fn record_trace(&mut self, what: &[u64]) {
+    pub(crate) fn record_trace(&mut self, what: &[u64]) {
         for number in what {
             self.trace = (self.trace ^ number).wrapping_mul(0x0100_0000_01b3);
         }
     }
 
     /// Mixes a value into the trace.
-    pub fn record_value(&mut self, value: impl Hash) {
+    pub(crate) fn record_value(&mut self, value: impl Hash) {
         let mut hasher = DefaultHasher::new();
         (self.now, value).hash(&mut hasher);
         self.record_trace(&[hasher.finish()]);
     }
 
-    pub fn dispatch(&mut self, sim_event: SimEvent) {
+    pub(crate) fn dispatch(&mut self, sim_event: SimEvent) {
         match sim_event {
             SimEvent::Deliver {
                 link,
@@ -352,7 +352,7 @@ impl World {
     }
 
     /// Returns whether a partition or a crashed host blocks the link.
-    pub fn is_cut(&self, link: usize) -> bool {
+    pub(crate) fn is_cut(&self, link: usize) -> bool {
         let [a, b] = self.links[link].ends;
         let is_partitioned = self
             .sides
@@ -401,7 +401,7 @@ impl World {
     }
 
     /// Closes a connection, notifies both ends and schedules a redial.
-    pub fn close(&mut self, link: usize) {
+    pub(crate) fn close(&mut self, link: usize) {
         let Some(session) = self.links[link].session.take() else {
             return;
         };
@@ -415,7 +415,7 @@ impl World {
 
     /// Sends a message in order, like TCP. A lost message is retransmitted with exponential
     /// backoff, and too many losses break the connection.
-    pub fn send(&mut self, from: usize, at: usize, message: Message) {
+    pub(crate) fn send(&mut self, from: usize, at: usize, message: Message) {
         let link = &mut self.links[at];
         let Some(session) = link.session.filter(|_| !self.is_scripted) else {
             return;
@@ -483,13 +483,13 @@ impl World {
     }
 
     /// Returns the tips of the honest hosts.
-    pub fn tips(&self) -> Vec<BlockHash> {
+    pub(crate) fn tips(&self) -> Vec<BlockHash> {
         let honest = self.hosts.iter().filter(|host| host.is_honest());
         honest.map(|host| host.chain.tip()).collect()
     }
 
     /// Describes every host and its links, for debugging a failed invariant.
-    pub fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let mut lines = Vec::new();
         for host in &self.hosts {
             let tip = host.chain.tip();
@@ -518,7 +518,7 @@ impl World {
     }
 
     /// Records the time at which the honest hosts converge.
-    pub fn check_convergence(&mut self) {
+    pub(crate) fn check_convergence(&mut self) {
         if self.now >= FAILURES_END {
             let tips = self.tips();
             let agree = tips.iter().all(|tip| *tip == tips[0]);
