@@ -198,6 +198,9 @@ pub(crate) enum Command {
         /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
+        /// Also delete the wallets' payments and their IDs, so that a test can use the IDs again
+        #[arg(long)]
+        forget_ids: bool,
     },
     /// Run a network of nodes on this machine; partition or reconnect it
     #[command(after_help = examples::NETWORK)]
@@ -504,6 +507,9 @@ pub(crate) enum SnapshotCommand {
         /// Also bring back the saved mock time, or the system clock if none was set
         #[arg(long)]
         clock: bool,
+        /// Delete the payment IDs that the snapshot lacks, so that a test can use them again
+        #[arg(long)]
+        forget_ids: bool,
     },
     /// List the snapshots of this network
     List,

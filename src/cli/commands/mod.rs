@@ -176,7 +176,7 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
         Command::Stop => stop::run(context),
         Command::Down => stop::down(context),
         Command::Logs { follow, tail } => logs::run(context, *follow, *tail),
-        Command::Reset { yes } => reset::run(context, *yes),
+        Command::Reset { yes, forget_ids } => reset::run(context, *yes, *forget_ids),
         Command::Status => status::run(context),
         Command::Peers(args) => peers::run(context, args.command.as_ref()),
         Command::ImportBlocks(args) => blocks::import(context, args),

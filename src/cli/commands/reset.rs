@@ -10,12 +10,12 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::occupant::note_hint;
 
-const WITH_PEERS: &str = "The wallets keep their keys and their payment IDs, but abandon their \
+const IDS_KEPT: &str = "The wallets keep their keys and their payment IDs, but abandon their \
                           payments on this chain. Any peer that has the chain will bring it back.";
-const ALONE: &str = "The wallets keep their keys. This node has never had a peer, so they \
-                     forget its payments, and their IDs can be used again.";
+const IDS_FORGOTTEN: &str = "The wallets keep their keys, but forget their payments on this chain. \
+                             A repeated order pays again, even if its first payment returns.";
 
-pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
+pub(super) fn run(context: &Context, is_confirmed: bool, forget_ids: bool) -> CliResult {
     context.require_stopped()?;
     note_hint(context);
     let name = local_name(context, &context.spec);
@@ -25,21 +25,21 @@ pub(super) fn run(context: &Context, is_confirmed: bool) -> CliResult {
     );
     context.network().check_links().or_fail()?;
     let has_chain = context.network().has_chain();
-    let keeps_ids = context.datadir.reset_keeps_ids(&context.spec);
-    let keeps_ids = !has_chain || keeps_ids.or_fail_to("list the wallets")?;
-    let consequences = if keeps_ids { WITH_PEERS } else { ALONE };
-    if has_chain {
+    let consequences = if forget_ids { IDS_FORGOTTEN } else { IDS_KEPT };
+    // The wallets have their IDs even if the chain was deleted by hand.
+    let is_needed = has_chain || (forget_ids && context.datadir.path().exists());
+    if is_needed {
         if !is_confirmed {
             confirm(&chain, consequences)?;
         }
         context
             .datadir
-            .reset_chain(&context.spec)
+            .reset_chain(&context.spec, forget_ids)
             .or_fail_to("reset the chain")?;
     }
     context.out.show(
-        || json!({ "network": context.spec.name, "deleted": has_chain, "ids_kept": keeps_ids }),
-        || match has_chain {
+        || json!({ "network": context.spec.name, "deleted": has_chain, "ids_kept": !forget_ids }),
+        || match is_needed {
             true => format!("Deleted the {chain}.\n{consequences}"),
             false => format!("There is no {chain}."),
         },

@@ -30,9 +30,11 @@ pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
     };
     match command {
         SnapshotCommand::Save { name } => show("Saved", save(context, name)?),
-        SnapshotCommand::Restore { name, clock } => {
-            show("Restored", restore(context, name, *clock)?)
-        }
+        SnapshotCommand::Restore {
+            name,
+            clock,
+            forget_ids,
+        } => show("Restored", restore(context, name, *clock, *forget_ids)?),
         SnapshotCommand::List => {
             let list = snapshots.list().or_fail()?;
             context.out.show(|| json!(list), || table(context, &list))
@@ -62,13 +64,15 @@ fn save(context: &Context, name: &str) -> CliResult<Snapshot> {
     backend.close().map(|()| saved)
 }
 
-fn restore(context: &Context, name: &str, clock: bool) -> CliResult<Snapshot> {
+fn restore(context: &Context, name: &str, clock: bool, forget_ids: bool) -> CliResult<Snapshot> {
     let client = match Client::find(context.network().path()) {
         Ok(client) => client,
-        Err(error) if error.is_offline() => return restore_offline(context, name, clock),
+        Err(error) if error.is_offline() => {
+            return restore_offline(context, name, clock, forget_ids);
+        }
         Err(error) => return Err(CliError::failure(error)),
     };
-    let params = json!({ "name": name, "clock": clock });
+    let params = json!({ "name": name, "clock": clock, "forget_ids": forget_ids });
     let restored = client.get("restoresnapshot", params).map_err(rpc_failure)?;
     // This call waits until the node has restarted.
     client
@@ -77,7 +81,12 @@ fn restore(context: &Context, name: &str, clock: bool) -> CliResult<Snapshot> {
     Ok(restored)
 }
 
-fn restore_offline(context: &Context, name: &str, clock: bool) -> CliResult<Snapshot> {
+fn restore_offline(
+    context: &Context,
+    name: &str,
+    clock: bool,
+    forget_ids: bool,
+) -> CliResult<Snapshot> {
     crate::cli::ownership::check(&context.selected)?;
     let network = context.network();
     if clock && let time @ 1.. = network.snapshots().mock_time(name).or_fail()? {
@@ -86,7 +95,9 @@ fn restore_offline(context: &Context, name: &str, clock: bool) -> CliResult<Snap
             context.command("up --detach")
         )));
     }
-    let mut restored = network.restore_snapshot(name, &context.spec).or_fail()?;
+    let mut restored = network
+        .restore_snapshot(name, &context.spec, forget_ids)
+        .or_fail()?;
     restored.compare_clock(0);
     Ok(restored)
 }

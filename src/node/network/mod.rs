@@ -66,8 +66,8 @@ pub(crate) use info::{
 };
 pub use sync::progress::{SyncProgress, SyncStage};
 
+pub(crate) use discovery::driver::peers_file::check_peers_file;
 pub use discovery::driver::peers_file::has_had_peers;
-pub(crate) use discovery::driver::peers_file::{check_peers_file, may_have_had_peers};
 pub use peers::BanTarget;
 pub(crate) use peers::check_identity;
 pub(crate) use service::{canonical_peer_address, check_external_address, check_peer_address};

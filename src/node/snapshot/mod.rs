@@ -5,7 +5,7 @@
 //! <network>/snapshots/NAME/db              a RocksDB checkpoint; tables are hard links if possible
 //! <network>/snapshots/NAME/mempool.dat     and fees.dat
 //! <network>/snapshots/NAME/wallet.json     and wallets/, as in the data directory
-//! <network>/snapshots/.restoring           the name of the snapshot that is being restored
+//! <network>/snapshots/.restoring           the name of the snapshot that is being restored, and `FORGET_IDS`
 //! <network>/snapshots/.scratch             a snapshot that is being written or deleted
 //! ```
 //!
@@ -39,6 +39,8 @@ const MANIFEST: &str = "snapshot.json";
 const DATABASE: &str = "db";
 const MEMPOOL_FILES: [&str; 2] = ["mempool.dat", "fees.dat"];
 const RESTORING: &str = ".restoring";
+/// Follows the name in [`RESTORING`] if the restore deletes the later payment IDs.
+const FORGET_IDS: &str = " forget-ids";
 const SCRATCH: &str = ".scratch";
 
 /// The format of the manifest and of the directory that it describes.
@@ -285,7 +287,7 @@ impl Snapshots {
     pub fn delete(&self, name: &str) -> Result<()> {
         let _lock = self.lock()?;
         let (path, scratch) = (self.existing(name)?, self.dir.join(SCRATCH));
-        if self.pending()?.as_deref() == Some(name) {
+        if self.pending()?.is_some_and(|(pending, _)| pending == name) {
             return Err(SnapshotError::Restoring(name.to_owned()));
         }
         files::remove(&scratch)?;
@@ -298,10 +300,12 @@ impl Snapshots {
         self.dir.join(RESTORING).exists()
     }
 
-    fn pending(&self) -> Result<Option<String>> {
+    /// Returns the name of the snapshot that is being restored, and whether that forgets IDs.
+    fn pending(&self) -> Result<Option<(String, bool)>> {
         let path = self.dir.join(RESTORING);
         let read = || fs::read_to_string(&path).map_err(at(&path));
-        self.is_restoring().then(read).transpose()
+        let text = self.is_restoring().then(read).transpose()?;
+        Ok(text.map(|text| (text.replace(FORGET_IDS, ""), text.ends_with(FORGET_IDS))))
     }
 
     /// Reads a snapshot's manifest, and checks that its database is whole and belongs to `spec`.
@@ -327,12 +331,13 @@ impl Snapshots {
         _: &Lock,
         name: &str,
         spec: &ChainSpec,
-        has_had_peers: bool,
+        forgets_ids: bool,
     ) -> Result<Snapshot> {
         let manifest = self.verify(name, spec)?;
-        let warnings = wallets::check(self.data_dir(), &self.path(name)?, spec, has_had_peers)?;
+        let warnings = wallets::check(self.data_dir(), &self.path(name)?, spec, forgets_ids)?;
         let marker = self.dir.join(RESTORING);
-        write_atomic(&marker, name.as_bytes(), Readers::AsUsual).map_err(at(&marker))?;
+        let text = [name, if forgets_ids { FORGET_IDS } else { "" }].concat();
+        write_atomic(&marker, text.as_bytes(), Readers::AsUsual).map_err(at(&marker))?;
         Ok(Snapshot {
             warnings,
             ..manifest.describe(name)
@@ -344,13 +349,8 @@ impl Snapshots {
     /// # Errors
     /// [`StorageError::InUse`] while the chain is open, even in this process. After any error, the
     /// restore is still pending.
-    pub(crate) fn finish_restore(
-        &self,
-        _: &Lock,
-        spec: &ChainSpec,
-        has_had_peers: impl FnOnce() -> bool,
-    ) -> Result<()> {
-        let Some(name) = self.pending()? else {
+    pub(crate) fn finish_restore(&self, _: &Lock, spec: &ChainSpec) -> Result<()> {
+        let Some((name, forgets_ids)) = self.pending()? else {
             return Ok(());
         };
         self.verify(&name, spec)?;
@@ -363,7 +363,7 @@ impl Snapshots {
             files::mirror(&from.join(file), &self.network.join(file))?;
         }
         files::sync(&self.network)?;
-        wallets::roll_back(self.data_dir(), &from, spec, has_had_peers())?;
+        wallets::roll_back(self.data_dir(), &from, spec, forgets_ids)?;
         files::remove(&self.dir.join(RESTORING))?;
         files::sync(&self.dir)?;
         log::info!(name, "snapshot restored");

@@ -36,23 +36,12 @@ pub(super) fn save(data_dir: &Path, snapshot: &Path) -> Result<()> {
         .try_for_each(|file| copy(&data_dir.join(file), &snapshot.join(file)))
 }
 
-/// Whether a restore keeps the later payment IDs. On regtest, it is the fixture of a test, which may
-/// restore several nodes and use the IDs again.
-fn keeps_ids(
-    wallet: &Wallet,
-    saved: Option<&Wallet>,
-    spec: &ChainSpec,
-    has_had_peers: bool,
-) -> bool {
-    !spec.is_regtest() && (has_had_peers || wallet.has_paid_with_peers(spec.chain_id(), saved))
-}
-
 /// Checks that every wallet opens. Returns the warnings about the payment IDs that the snapshot lacks.
 pub(super) fn check(
     data_dir: &Path,
     snapshot: &Path,
     spec: &ChainSpec,
-    has_had_peers: bool,
+    forgets_ids: bool,
 ) -> Result<Vec<String>> {
     // An open wallet holds a file descriptor, so they are opened in turn.
     let saved_files = wallet_files(snapshot)?;
@@ -64,10 +53,13 @@ pub(super) fn check(
         let wallet = Wallet::open(data_dir.join(&file))?;
         let saved = saved_files.contains(&file).then(|| snapshot.join(&file));
         let saved = saved.map(Wallet::open).transpose()?;
-        let (verb, consequence) = if keeps_ids(&wallet, saved.as_ref(), spec, has_had_peers) {
-            ("keeps", "because a peer may bring the payments back")
-        } else {
+        let (verb, consequence) = if forgets_ids {
             ("drops", "so a repeated order pays again")
+        } else {
+            (
+                "keeps",
+                "so a repeated order pays nothing; --forget-ids drops them",
+            )
         };
         if let ids @ 1.. = wallet.count_ids_since(spec.chain_id(), saved.as_ref()) {
             let (file, ids) = (file.display(), count(ids, "payment ID"));
@@ -85,7 +77,7 @@ pub(super) fn roll_back(
     data_dir: &Path,
     snapshot: &Path,
     spec: &ChainSpec,
-    has_had_peers: bool,
+    forgets_ids: bool,
 ) -> Result<()> {
     let saved_files = wallet_files(snapshot)?;
     for file in saved_files
@@ -108,8 +100,7 @@ pub(super) fn roll_back(
                 copy.display()
             );
         }
-        let keeps_ids = keeps_ids(&wallet, saved.as_ref(), spec, has_had_peers);
-        wallet.roll_back(&spec.chain_id(), saved.as_ref(), keeps_ids)?;
+        wallet.roll_back(&spec.chain_id(), saved.as_ref(), forgets_ids)?;
     }
     Ok(())
 }

@@ -150,12 +150,6 @@ impl Wallet {
         self.history_file().append(&lock, chain, records)
     }
 
-    /// Whether a node with peers may have used an idempotency key that the backup `saved` lacks.
-    pub(crate) fn has_paid_with_peers(&self, chain: ChainId, saved: Option<&Self>) -> bool {
-        let mut keys = self.journal.ids_since(chain, saved.map(|it| &it.journal));
-        keys.any(|key| key.lone_node.is_none())
-    }
-
     /// Counts the idempotency keys of a chain that the backup `saved` lacks.
     pub(crate) fn count_ids_since(&self, chain: ChainId, saved: Option<&Self>) -> usize {
         self.journal
@@ -163,26 +157,14 @@ impl Wallet {
             .count()
     }
 
-    /// Removes the transactions and locked coins of a chain, and frees its idempotency keys.
-    pub(crate) fn start_over(&mut self, chain: ChainId) -> Result<(), WalletError> {
-        let payments = self
-            .history(chain, 0)?
-            .filter_ok(|(_, it)| !it.tx.is_coinbase());
-        let payments = payments
-            .map_ok(|(_, it)| (it.tx.txid(), it.tx))
-            .try_collect()?;
-        self.modify_journal(|journal, lock| journal.free_ids(lock, chain, &payments))?;
-        self.roll_back(&chain, None, false)
-    }
-
     /// Replaces the transactions and locked coins of a chain with those of the backup `saved`, or
-    /// removes them if there is no backup of this wallet. Keys, addresses and labels are kept. No
-    /// node may have the wallet loaded on that chain.
+    /// removes them if there is no backup of this wallet. Keys, addresses and labels are kept, and so
+    /// are the idempotency keys unless the caller `forgets_ids`. No node may have the wallet loaded on that chain.
     pub(crate) fn roll_back(
         &mut self,
         chain: &ChainId,
         saved: Option<&Self>,
-        keeps_ids: bool,
+        forgets_ids: bool,
     ) -> Result<(), WalletError> {
         let saved = saved.filter(|saved| saved.file.id == self.file.id);
         let history = self.history_file();
@@ -192,10 +174,7 @@ impl Wallet {
         let (path, id) = (self.path.clone(), self.file.id);
         self.modify_journal(|journal, lock| {
             let saved = saved.map(|it| &it.journal);
-            // The payment of a freed ID is in the history only if it has returned.
-            let freed = journal.ids().iter().filter(|key| key.freed.is_some());
-            let later = journal.ids_since(*chain, saved).chain(freed);
-            let later = later.filter(|key| keeps_ids && key.chain == *chain);
+            let later = journal.ids_since(*chain, saved).filter(|_| !forgets_ids);
             // A pruned journal no longer has the transactions of the IDs that stay.
             let later: HashSet<_> = later.map(|key| key.txid).collect();
             let kept = History::new(&path, id).lines()?.filter_map_ok(|line| {
@@ -206,7 +185,7 @@ impl Wallet {
                 }
             });
             history.replace(lock, kept.chain(lines))?;
-            journal.replace_chain(lock, *chain, saved, keeps_ids)
+            journal.replace_chain(lock, *chain, saved, forgets_ids)
         })?;
         // The file may not be replaceable, as when a container mounts it by itself.
         let has_locks = |it: &Self| it.locked_coins(chain).next().is_some();

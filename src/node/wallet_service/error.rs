@@ -71,7 +71,7 @@ pub enum Error {
     Conflict(RejectError),
     #[error("the ID {} belongs to the payment {txid}, which has another recipient or amount", quoted(.id))]
     IdInUse { id: String, txid: Txid },
-    #[error("the payment {txid} with the ID {} is {state}; it may still arrive, so another payment could pay twice", quoted(.id))]
+    #[error("the payment {txid} with the ID {} is {state}; it may still arrive, so another payment could pay twice; a test that uses its IDs again can pass --forget-ids to `reset` or `snapshot restore`", quoted(.id))]
     IdFailed {
         id: String,
         txid: Txid,

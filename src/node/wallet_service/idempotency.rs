@@ -8,7 +8,7 @@ use quarry_core::util::input::trim;
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use super::fate::{Effect, Fate, returned_bump};
+use super::fate::Fate;
 use super::open::OpenWallet;
 use super::spend_request::SpendRequest;
 use crate::wallet::{PaymentId, SignedTransaction, WalletTx};
@@ -17,7 +17,7 @@ use crate::wallet::{PaymentId, SignedTransaction, WalletTx};
 const MAX_CHARACTERS: usize = 255;
 
 /// Returns `id` if it is a valid idempotency key, or else what is wrong with it. The blanks around a
-/// key do not count, but they are stored, because release 0.5.0 compares keys exactly.
+/// key do not count, but they are stored, because old journals have keys that differ only in those.
 pub fn check_payment_id(id: &str) -> Result<String, String> {
     let length = trim(id).chars().count();
     if length == 0 {
@@ -64,25 +64,10 @@ impl KeyedRequest {
         };
         let (id, txid) = (first.id.clone(), first.txid);
         let current = find(context, open, &id);
-        if first.freed.is_some() && current.is_none() {
-            // A download may bring the payment back, or have done so since the wallet's sync.
-            if context.peers.is_chain_partial()
-                || db_read(context.reader().transaction(&txid))?.is_some()
-            {
-                return Err(Error::IdUndecided { id, txid });
-            }
-            return Ok(None);
-        }
         if first.request != self.request {
             return Err(Error::IdInUse { id, txid });
         }
-        let receipt = match &current {
-            Some(bump) if open.tx_store.status(&txid).is_none() => {
-                receipt_of_bump(open, first, bump)
-            }
-            _ => first.clone(),
-        };
-        let txid = receipt.txid;
+        let receipt = first.clone();
         // The restore of a snapshot can leave a key whose transaction the wallet no longer has.
         let fate = current.map_or(Fate::Dropped, |tx| Fate::of(context, open, &tx));
         if !fate.state().has_failed() {
@@ -104,7 +89,6 @@ impl KeyedRequest {
     }
 
     pub(super) fn record(self, context: &WalletContext, signed: &SignedTransaction) -> PaymentId {
-        let has_had_peers = context.peers.has_any() || context.peers.is_cut_off();
         PaymentId {
             chain: context.spec().chain_id(),
             id: self.id,
@@ -112,21 +96,7 @@ impl KeyedRequest {
             txid: signed.txid,
             fee: signed.fee,
             change: signed.change.unwrap_or(Amount::ZERO),
-            lone_node: (!has_had_peers).then_some(0),
-            freed: None,
         }
-    }
-}
-
-/// A client cannot follow a transaction that the wallet has forgotten, so it gets the bump's receipt.
-fn receipt_of_bump(open: &OpenWallet<'_>, first: &PaymentId, bump: &WalletTx) -> PaymentId {
-    let paid = Effect::of(open, bump).outputs;
-    let change = bump.credits.iter().rfind(|it| !paid.contains(it));
-    PaymentId {
-        txid: bump.txid,
-        fee: bump.fee.unwrap_or(first.fee),
-        change: change.map_or(Amount::ZERO, |it| it.value),
-        ..first.clone()
     }
 }
 
@@ -137,8 +107,7 @@ pub(crate) fn find<'a>(
     id: &str,
 ) -> Option<Cow<'a, WalletTx>> {
     let key = open.wallet.payment_ids().get(open.chain, id)?;
-    let first = open.tx_store.transaction(&key.txid);
-    let first = first.or_else(|| returned_bump(context, open, key))?;
+    let first = open.tx_store.transaction(&key.txid)?;
     match Fate::of(context, open, &first).replaced_by() {
         Some(txid) => open.tx_store.transaction(&txid),
         None => Some(first),

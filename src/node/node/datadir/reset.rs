@@ -12,20 +12,11 @@ use super::erase::remove;
 use super::lock::DatabaseLock;
 use super::offline::OfflineChain;
 use super::open::in_use;
-use crate::network::may_have_had_peers;
 use crate::storage;
 use crate::wallet::Wallet;
 use crate::wallet_service::{INDEX_DIRECTORY, WalletService};
 
 impl DataDir {
-    /// Whether another node may bring the wallets' payments back after a reset. Otherwise the wallets
-    /// forget them, and free their IDs.
-    pub fn reset_keeps_ids(&self, spec: &ChainSpec) -> io::Result<bool> {
-        let (chain, mut wallets) = (spec.chain_id(), self.wallets()?.flatten());
-        Ok(may_have_had_peers(self.network(spec).path())
-            || wallets.any(|it| it.has_paid_with_peers(chain, None)))
-    }
-
     /// Opens one wallet after the other.
     fn wallets(&self) -> io::Result<impl Iterator<Item = Result<Wallet, Box<dyn Error>>>> {
         let service = WalletService::new(self.path());
@@ -34,8 +25,9 @@ impl DataDir {
     }
 
     /// Deletes the blocks and the mempool of a network, even if its database is corrupt. The indexes of
-    /// the explorer and the wallets are rebuilt at their next use.
-    pub fn reset_chain(&self, spec: &ChainSpec) -> Result<(), Box<dyn Error>> {
+    /// the explorer and the wallets are rebuilt at their next use. The wallets abandon their payments, or
+    /// forget them with their IDs.
+    pub fn reset_chain(&self, spec: &ChainSpec, forgets_ids: bool) -> Result<(), Box<dyn Error>> {
         let network = self.network(spec);
         let database = network.database();
         if network
@@ -52,7 +44,7 @@ impl DataDir {
         create_private_dir_all(&database)?;
         let lock = DatabaseLock::acquire(&database)?.ok_or_else(|| in_use(&network))?;
         // The new chain can have the same rewards, with which the wallets would pay everything again.
-        let (chain, keeps_ids) = (spec.chain_id(), self.reset_keeps_ids(spec)?);
+        let chain = spec.chain_id();
         for wallet in self.wallets()? {
             match wallet {
                 Ok(mut wallet) => wallet.abandon_all(chain)?,
@@ -72,9 +64,9 @@ impl DataDir {
         drop((lock, no_restore));
         let genesis = OfflineChain::open(&network, spec)?;
         // This comes last, so that an interruption cannot leave the payments without their IDs.
-        if !keeps_ids {
+        if forgets_ids {
             for mut wallet in self.wallets()?.flatten() {
-                wallet.start_over(chain)?;
+                wallet.roll_back(&chain, None, true)?;
             }
         }
         Ok(genesis.close()?)

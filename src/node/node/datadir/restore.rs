@@ -8,7 +8,6 @@ use quarry_core::consensus::ChainSpec;
 use super::NetworkDir;
 use super::lock::DatabaseLock;
 use super::open::{OpenError, check_unfinished, in_use};
-use crate::network::may_have_had_peers;
 use crate::snapshot::{Lock, Snapshot, SnapshotError};
 use crate::storage::StorageError;
 
@@ -18,6 +17,7 @@ impl NetworkDir {
         &self,
         name: &str,
         spec: &ChainSpec,
+        forgets_ids: bool,
     ) -> Result<Snapshot, Box<dyn Error>> {
         let snapshots = self.snapshots();
         let lock = snapshots.lock()?;
@@ -26,27 +26,20 @@ impl NetworkDir {
         if self.database().is_dir() && DatabaseLock::acquire(&self.database())?.is_none() {
             return Err(in_use(self).into());
         }
-        let snapshot =
-            snapshots.begin_restore(&lock, name, spec, may_have_had_peers(self.path()))?;
-        snapshots
-            .finish_restore(&lock, spec, || may_have_had_peers(self.path()))
-            .map_err(|error| {
-                format!(
-                    "the restore is unfinished, and the next command that opens the chain \
+        let snapshot = snapshots.begin_restore(&lock, name, spec, forgets_ids)?;
+        snapshots.finish_restore(&lock, spec).map_err(|error| {
+            format!(
+                "the restore is unfinished, and the next command that opens the chain \
                 resumes it: {error}"
-                )
-            })?;
+            )
+        })?;
         Ok(snapshot)
     }
 
     /// Finishes a pending restore. No other can begin while the returned lock is held.
     pub(super) fn finish_restore(&self, spec: &ChainSpec) -> Result<Lock, OpenError> {
         let snapshots = self.snapshots();
-        let finish = |lock| {
-            snapshots
-                .finish_restore(&lock, spec, || may_have_had_peers(self.path()))
-                .map(|()| lock)
-        };
+        let finish = |lock| snapshots.finish_restore(&lock, spec).map(|()| lock);
         snapshots
             .lock()
             .and_then(finish)

@@ -4,7 +4,6 @@ use quarry_core::util::input::trim;
 use serde_json::{Value, json};
 
 use crate::chain::SettableClock;
-use crate::network::may_have_had_peers;
 use crate::rpc::ClockChange;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
@@ -21,6 +20,13 @@ const CLOCK: Param = optional(
     "clock",
     Kind::Boolean,
     "Also bring back the saved mock time, or the system clock if none was set",
+)
+.with_default("false");
+
+const FORGET_IDS: Param = optional(
+    "forget_ids",
+    Kind::Boolean,
+    "Delete the payment IDs that the snapshot lacks, so that a test can use them again",
 )
 .with_default("false");
 
@@ -41,9 +47,9 @@ pub(crate) static METHODS: &[Method] = &[
     },
     Method {
         name: "restoresnapshot",
-        params: &[NAME, CLOCK],
-        description: "Quarry: returns the chain, the mempool and the wallets' transactions to a snapshot. Wallets keep all their keys. Requests in flight finish first, connections stay open, and later requests wait for the restored state. It must be the last request of a batch.",
-        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n, \"mocktime\"?: n, \"warnings\"?: [\"str\", ...] (present if the node's clock differs from the saved one)} (object)",
+        params: &[NAME, CLOCK, FORGET_IDS],
+        description: "Quarry: returns the chain, the mempool and the wallets' transactions to a snapshot. Wallets keep all their keys, and their payment IDs. Requests in flight finish first, connections stay open, and later requests wait for the restored state. It must be the last request of a batch.",
+        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n, \"mocktime\"?: n, \"warnings\"?: [\"str\", ...] (how the clock, the IDs or the wallets differ from the saved ones)} (object)",
         run: restoresnapshot,
     },
     Method {
@@ -94,10 +100,9 @@ fn restoresnapshot(call: &Call<'_>) -> RpcResult {
     } else {
         (ClockChange::Keep, mock_time(call))
     };
-    let has_had_peers = call.wallet_context().peers.has_any()
-        || (call.context.database.parent()).is_some_and(may_have_had_peers);
+    let forgets_ids = call.args.boolean(FORGET_IDS.name).unwrap_or(false);
     let mut snapshot = snapshots
-        .begin_restore(&lock, name, call.context.spec(), has_had_peers)
+        .begin_restore(&lock, name, call.context.spec(), forgets_ids)
         .map_err(failure)?;
     snapshot.compare_clock(restored_time);
     // The rest of a batch must not run on the old state.

@@ -18,14 +18,12 @@
 //!   rewritten atomically without the settled transactions. A node also compacts a large journal
 //!   once a good part of it has settled.
 
-use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead, BufReader, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use quarry_core::os::files::sync_data;
-use quarry_core::primitives::{ChainId, Encode, PubkeyHash, Transaction, Txid, sha256d};
+use quarry_core::primitives::{ChainId, Encode, PubkeyHash, Txid, sha256d};
 use quarry_core::util::log;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -55,8 +53,7 @@ pub(super) enum Entry {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         sent: Option<OutgoingRecord>,
     },
-    /// Replaces an idempotency key with its freed form. Release 0.5.0 must skip such a key, which it
-    /// would take for a paid order.
+    /// A key that a reset of version 3 has freed. It counts as used, and is not written any more.
     Freed(PaymentId),
     /// Marks an outgoing transaction as abandoned.
     Abandoned { chain: ChainId, txid: Txid },
@@ -321,46 +318,25 @@ impl Journal {
         self.append(lock, vec![Entry::Rejected { chain, txid }])
     }
 
-    /// Frees the idempotency keys of a chain. `history` has the transactions that pruning removed.
-    pub(crate) fn free_ids(
-        &mut self,
-        lock: &WriteLock,
-        chain: ChainId,
-        history: &HashMap<Txid, Arc<Transaction>>,
-    ) -> Result<(), WalletError> {
-        let entries = self.ids_since(chain, None).map(|key| {
-            let sent = self.sent().get(&chain, &key.txid).map(|it| &it.tx);
-            let tx = sent.or(history.get(&key.txid).map(Arc::as_ref));
-            Entry::Freed(PaymentId {
-                freed: Some(hex::encode(tx.map(Encode::to_bytes).unwrap_or_default())),
-                ..key.clone()
-            })
-        });
-        self.append(lock, entries.collect())
-    }
-
-    /// Returns the idempotency keys of a chain that `saved` lacks, except the freed ones.
+    /// Returns the idempotency keys of a chain that `saved` lacks.
     pub(crate) fn ids_since(
         &self,
         chain: ChainId,
         saved: Option<&Self>,
     ) -> impl Iterator<Item = &PaymentId> {
         self.ids().iter().filter(move |key| {
-            key.chain == chain
-                && key.freed.is_none()
-                && saved.is_none_or(|it| it.ids().get(chain, &key.id) != Some(key))
+            key.chain == chain && saved.is_none_or(|it| it.ids().get(chain, &key.id) != Some(key))
         })
     }
 
-    /// Replaces the outgoing transactions and idempotency keys of a chain with those of `saved`. With
-    /// `keeps_ids`, the later keys stay, and their transactions are abandoned. A freed key stays
-    /// unless `saved` has it.
+    /// Replaces the outgoing transactions and idempotency keys of a chain with those of `saved`. The later
+    /// keys stay with their abandoned transactions, unless the caller `forgets_ids`.
     pub(crate) fn replace_chain(
         &mut self,
         lock: &WriteLock,
         chain: ChainId,
         saved: Option<&Self>,
-        keeps_ids: bool,
+        forgets_ids: bool,
     ) -> Result<(), WalletError> {
         let mut kept = JournalState {
             revealed: self.state.revealed.clone(),
@@ -371,13 +347,11 @@ impl Journal {
             for (of, sent) in source.sent().iter().filter(|(of, _)| is_kept(of)) {
                 kept.sent.insert(*of, sent.clone());
             }
-            for key in source.ids().iter() {
-                if is_kept(&key.chain) || (!is_saved && key.freed.is_some()) {
-                    kept.ids.insert(key.clone());
-                }
+            for key in source.ids().iter().filter(|key| is_kept(&key.chain)) {
+                kept.ids.insert(key.clone());
             }
         }
-        for key in self.ids_since(chain, saved).filter(|_| keeps_ids) {
+        for key in self.ids_since(chain, saved).filter(|_| !forgets_ids) {
             kept.ids.insert(key.clone());
             // With the transaction, the wallet also recognises a fee bump that returns.
             if let Some(sent) = self.sent().get(&chain, &key.txid) {
@@ -447,10 +421,7 @@ impl Journal {
             write_line(&mut bytes, &self.wallet, &entry);
         }
         for key in self.state.ids.iter().cloned() {
-            let entry = match key.freed {
-                Some(_) => Entry::Freed(key),
-                None => Entry::Keyed { key, sent: None },
-            };
+            let entry = Entry::Keyed { key, sent: None };
             write_line(&mut bytes, &self.wallet, &entry);
         }
         for revealed in &self.state.revealed {

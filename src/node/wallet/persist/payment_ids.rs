@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use quarry_core::primitives::{Amount, ChainId, Decode, Transaction, Txid};
+use quarry_core::primitives::{Amount, ChainId, Txid};
 use quarry_core::util::input::trim;
 use serde::{Deserialize, Serialize};
 
@@ -16,20 +16,6 @@ pub(crate) struct PaymentId {
     pub(crate) txid: Txid,
     pub(crate) fee: Amount,
     pub(crate) change: Amount,
-    /// Set if the paying node had never had a peer, which a node that gets the wallet cannot know.
-    /// The value is ignored: release 0.6 stored an inode, which a copy of a directory does not share.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) lone_node: Option<u64>,
-    /// Set once a reset has freed the key for a new payment. Until that payment, the key applies again
-    /// if the deleted chain returns. It holds the transaction in hex, or nothing if that was lost.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) freed: Option<String>,
-}
-
-impl PaymentId {
-    pub(crate) fn freed_transaction(&self) -> Option<Transaction> {
-        Transaction::from_bytes(&hex::decode(self.freed.as_ref()?).ok()?).ok()
-    }
 }
 
 /// The keys of all chains.
@@ -66,10 +52,10 @@ impl PaymentIds {
         self.records[*positions.max()?].as_ref()
     }
 
+    /// Adds a key, in place of one with exactly its text. Only a journal of version 3 can have two.
     pub(super) fn insert(&mut self, record: PaymentId) {
-        if let Some(earlier) = self.get(record.chain, &record.id)
-            && (earlier.freed.is_some() || record.freed.is_some())
-        {
+        let earlier = self.get(record.chain, &record.id);
+        if let Some(earlier) = earlier.filter(|it| it.id == record.id) {
             self.remove(record.chain, earlier.txid);
         }
         let position = self.records.len();
@@ -93,17 +79,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn key_of_release_0_6_keeps_the_mark_of_a_lone_node() {
-        let key = serde_json::json!({
-            "chain": ChainSpec::regtest().chain_id(), "id": "a", "request": "",
-            "txid": Txid::from_bytes([1; 32]), "fee": Amount::ZERO, "change": Amount::ZERO,
-            "lone_node": 1_919_191_919_191_919_191_u64,
-        });
-        let key: PaymentId = serde_json::from_value(key).unwrap();
-        assert!(key.id == "a" && key.lone_node.is_some());
-    }
-
-    #[test]
     fn key_that_was_stored_with_blanks_matches_and_keeps_its_own_payment() {
         let (chain, mut ids) = (ChainSpec::regtest().chain_id(), PaymentIds::default());
         for (number, id) in (1..).zip(["\u{feff}a\r", "b\r", "b"]) {
@@ -114,8 +89,6 @@ mod tests {
                 txid: Txid::from_bytes([number; 32]),
                 fee: Amount::ZERO,
                 change: Amount::ZERO,
-                lone_node: None,
-                freed: None,
             });
         }
         let found =

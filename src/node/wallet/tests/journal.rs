@@ -124,8 +124,6 @@ fn record_keyed(wallet: &mut Wallet, number: u32) {
         txid: sent.txid,
         fee: Amount::ZERO,
         change: Amount::ZERO,
-        lone_node: None,
-        freed: None,
     };
     wallet
         .record_outgoing(CHAIN, &[sent], Some(key), |_| false)

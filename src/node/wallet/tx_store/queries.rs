@@ -383,19 +383,6 @@ impl TxStore {
         }
     }
 
-    /// Describes an outgoing transaction that the store does not have.
-    pub(crate) fn describe(
-        &self,
-        tx: &Transaction,
-        owns: &dyn Fn(&PubkeyHash) -> bool,
-    ) -> WalletTx {
-        let txid = tx.txid();
-        let credits = credits(tx, txid, owns);
-        let mut view = WalletTx::new(tx, txid, TxStatus::Abandoned, credits, self.debits(tx));
-        view.mark_sent(tx);
-        view
-    }
-
     /// Returns the content of a wallet transaction that is not confirmed.
     pub(crate) fn unconfirmed_tx(&self, txid: &Txid) -> Option<Arc<Transaction>> {
         self.unconfirmed.find(txid).map(|it| Arc::clone(&it.tx))

@@ -18,8 +18,8 @@ pub(super) use repeats::abandon_repeated;
 pub(crate) use repeats::repeated_by;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub(super) use versions::cancelled_by;
 pub(crate) use versions::id_of;
-pub(super) use versions::{cancelled_by, returned_bump};
 
 use super::context::WalletContext;
 use super::open::OpenWallet;

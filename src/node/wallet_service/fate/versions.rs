@@ -34,28 +34,6 @@ pub(super) fn replacement(
     found.map(|it| it.txid)
 }
 
-/// Finds the fee bump of the payment whose key a reset has freed.
-pub(crate) fn returned_bump<'a>(
-    context: &WalletContext,
-    open: &'a OpenWallet<'_>,
-    key: &PaymentId,
-) -> Option<Cow<'a, WalletTx>> {
-    let (store, tx) = (&*open.tx_store, key.freed_transaction()?);
-    let mut first = store.describe(&tx, &|hash| open.address(hash).is_some());
-    first.fee = Some(key.fee);
-    // The new chain can have the same coins. What the wallet has bumped there is another payment.
-    // Any other equal payment counts, because a bump that is missed would be paid twice.
-    let is_later_bump = |txid: &Txid| {
-        let sent = open.wallet.outgoing_payment(&open.chain, txid);
-        sent.is_some_and(|it| it.replaces.is_some())
-    };
-    store
-        .all_spenders(tx.inputs.first()?.previous_output)
-        .filter(|txid| !is_later_bump(txid))
-        .filter_map(|txid| store.transaction(&txid))
-        .find(|it| is_version(context, open, &first, it) && id_of(context, open, it).is_none())
-}
-
 /// Returns the replacement with which the owner has cancelled `txid`. The wallet then does not send
 /// `txid` again, even if that replacement fails. After a failed fee bump, the payment still stands.
 pub(crate) fn cancelled_by(

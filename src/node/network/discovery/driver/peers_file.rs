@@ -200,12 +200,6 @@ pub fn has_had_peers(dir: &Path) -> bool {
     read(&dir.join(PEERS_FILE)).is_ok_and(|file| file.is_some_and(|it| it.has_had_peers()))
 }
 
-/// Like [`has_had_peers`], but also true if a damaged file has lost the answer.
-pub(crate) fn may_have_had_peers(dir: &Path) -> bool {
-    let path = dir.join(PEERS_FILE);
-    has_had_peers(dir) || read(&path).is_err() || path.with_extension(DAMAGED).exists()
-}
-
 fn read(path: &Path) -> io::Result<Option<File>> {
     let length = match fs::metadata(path) {
         Ok(metadata) => metadata.len(),
@@ -329,11 +323,8 @@ mod tests {
     fn corrupt_file_is_renamed() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
-        assert!(!may_have_had_peers(dir.path()));
         fs::write(&path, b"{ broken").unwrap();
-        assert!(may_have_had_peers(dir.path()));
         assert!(PeerStore::load(&path).tried().is_empty());
-        assert!(may_have_had_peers(dir.path()));
         assert!(path.with_extension("json.damaged").exists());
     }
 }
