@@ -85,8 +85,14 @@ fn open(path: &Path, bytes: &[u8]) {
     let other = path.with_extension("again");
     let _ = fs::remove_file(&other);
     let _ = fs::remove_file(path.with_extension("again.sent"));
-    let mut again =
-        Wallet::restore(&other, &phrase, None).expect("a stored recovery phrase is valid");
+    let mut again = Wallet::restore(
+        &other,
+        std::path::Path::new(""),
+        &phrase,
+        None,
+        quarry_node::wallet::KdfParams::DEFAULT,
+    )
+    .expect("a stored recovery phrase is valid");
     for address in &addresses {
         let made = if address.is_change() {
             again.new_change_address(address.coin_type)
@@ -197,8 +203,9 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("sealed-otherwise", Some("another passphrase"), &[1]),
     ] {
         let path = dir.path().join(name);
-        let mut wallet = Wallet::restore_with(&path, PHRASE, passphrase, cheap)
-            .expect("the phrase is a test vector");
+        let mut wallet =
+            Wallet::restore(&path, std::path::Path::new(""), PHRASE, passphrase, cheap)
+                .expect("the phrase is a test vector");
         for coin_type in coin_types {
             for _ in 0..2 {
                 wallet

@@ -149,7 +149,7 @@ fn no_secret_stays_in_memory_when_a_wallet_is_locked_or_dropped() {
     let cheap = KdfParams::new(8, 1, 1).expect("valid KDF parameters");
     // Use a random phrase, because a fixed one would be found among the test's own constants.
     let (entropy, phrase) = {
-        let wallet = Wallet::create_with(&path, Some("pass"), cheap).expect("create the wallet");
+        let wallet = Wallet::create_with(&path, Some("pass"), cheap, 0).expect("create the wallet");
         let phrase = wallet.recovery_phrase().expect("the wallet is unlocked");
         let mnemonic: Vec<u8> = phrase.bytes().map(|byte| byte ^ MASK).collect();
         let entropy = bip39::Mnemonic::parse_in_normalized(bip39::Language::English, &phrase);

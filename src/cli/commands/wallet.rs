@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal};
 
-use quarry_node::wallet::Wallet;
+use quarry_node::wallet::{KdfParams, Wallet};
 use serde_json::{Value, json};
 
 use crate::cli::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
@@ -108,7 +108,7 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     context.note_if_ephemeral();
     if wallet_access::open_if_any(context)?.is_some() {
         return Err(CliError::Failure(format!(
-            "a wallet already exists at {}; move it away before restoring another",
+            "a wallet already exists at {}; restore under another name, with --wallet NAME",
             context.wallet_file.display()
         )));
     }
@@ -116,7 +116,14 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     let passphrase = passphrase_for_new(context, args.encrypt)?;
     let passphrase = passphrase.as_deref().map(String::as_str);
     let file = &context.wallet_file;
-    let mut wallet = Wallet::restore(file, &phrase, passphrase).or_fail()?;
+    let mut wallet = Wallet::restore(
+        file,
+        context.datadir.path(),
+        &phrase,
+        passphrase,
+        KdfParams::DEFAULT,
+    )
+    .or_fail()?;
     let found = if context.network().has_chain() {
         find_used(context, &mut wallet).map(Some)
     } else {

@@ -85,6 +85,20 @@ pub fn create_private_dir_all(path: &Path) -> io::Result<()> {
     private_dir_builder().recursive(true).create(path)
 }
 
+/// Returns whether `path` is mounted by itself, as `docker run -v FILE:FILE` does. It cannot be replaced then.
+#[cfg(target_os = "linux")]
+pub fn is_mount_point(path: &Path) -> bool {
+    use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
+    let found = statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty());
+    found.is_ok_and(|it| it.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+}
+
+/// Only Linux mounts single files.
+#[cfg(not(target_os = "linux"))]
+pub fn is_mount_point(_: &Path) -> bool {
+    false
+}
+
 /// Fails if `path` is behind a broken link, as to a disk that is not mounted.
 pub fn check_links(path: &Path) -> io::Result<()> {
     // A target that may not be accessed is not missing.

@@ -5,6 +5,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use itertools::Itertools;
 use quarry_core::consensus::RuleError;
 use quarry_core::primitives::{Amount, OutPoint, PubkeyHash};
 use quarry_core::util::format::shell_word;
@@ -21,9 +22,23 @@ pub enum WalletError {
         path: PathBuf,
     },
     /// The target path exists. Creating, restoring and backing up never overwrite a file.
-    #[error("{} already exists; move it away first or choose another path", .path.display())]
+    #[error("{} already exists; choose another name", .path.display())]
     AlreadyExists {
         /// The existing file.
+        path: PathBuf,
+    },
+    /// The target path is vacant, but another wallet's journal or history lies beside it.
+    #[error("{} is missing, but its wallet has left {}; put the wallet file back, restore that wallet, move these files to where it is, or choose another name", .path.display(), .files.iter().map(|it| it.display()).join(" and "))]
+    Leftovers {
+        /// The path of the wallet file.
+        path: PathBuf,
+        /// The journal, the history or both.
+        files: Vec<PathBuf>,
+    },
+    /// One of the wallet's files is mounted by itself.
+    #[error("{} is mounted by itself, so the wallet cannot keep its payments and addresses; mount its directory instead", .path.display())]
+    Mounted {
+        /// The file.
         path: PathBuf,
     },
     /// The path is a symbolic link.
@@ -47,7 +62,7 @@ pub enum WalletError {
         mode: u32,
     },
     /// The wallet file is corrupt, truncated or was edited.
-    #[error("the wallet file {} is corrupt ({what}); move it away, and restore it from a backup or with restore-wallet", .path.display())]
+    #[error("the wallet file {} is corrupt ({what}); move only that file away, and restore it under the same name, from a backup or with restore-wallet", .path.display())]
     Corrupt {
         /// The file.
         path: PathBuf,

@@ -8,6 +8,7 @@
 //! | Module | Contents |
 //! |---|---|
 //! | `wallet` | creating, opening, backing up and modifying a wallet |
+//! | `files` | keeping a wallet's three files together |
 //! | `keychain` | recovery phrase, key derivation, encryption, addresses, imports |
 //! | `descriptor` | output descriptors |
 //! | `persist` | the wallet file, its journal and its history |
@@ -21,6 +22,7 @@
 mod balance;
 pub(crate) mod descriptor;
 mod error;
+mod files;
 mod keychain;
 mod metadata;
 mod paths;
@@ -57,7 +59,9 @@ pub(crate) use keychain::imports::{ListedDescriptor, MAX_IMPORT_RANGE};
 pub(crate) use keychain::test_accounts::MAX_TEST_ACCOUNTS;
 pub use keychain::test_accounts::{TEST_PHRASE, test_keys};
 pub use metadata::check_label;
-pub(crate) use paths::{WalletStamp, files_of_wallet, stamp_of, wallet_name, wallets_dir};
+pub(crate) use paths::{
+    WalletStamp, files_of_wallet, stamp_of, three_files, wallet_name, wallets_dir,
+};
 pub use paths::{meant_name, wallet_file};
 pub(crate) use persist::outgoing::Outgoing;
 pub(crate) use persist::payment_ids::PaymentId;

@@ -84,10 +84,15 @@ fn is_valid_name(name: &str) -> bool {
 /// The stamps of a wallet's file, journal and history.
 pub(crate) type WalletStamp = [Option<FileStamp>; 3];
 
+/// Returns the paths of the wallet file at `path`, of its journal and of its history.
+pub(crate) fn three_files(path: &Path) -> [PathBuf; 3] {
+    let [journal, history, _] = COMPANIONS.map(|extension| path.with_added_extension(extension));
+    [path.to_owned(), journal, history]
+}
+
 /// Returns a value that changes whenever one of the files of the wallet at `path` does.
 pub(crate) fn stamp_of(path: &Path) -> WalletStamp {
-    let [journal, history, _] = COMPANIONS.map(|extension| path.with_added_extension(extension));
-    [path, &journal, &history].map(FileStamp::of)
+    three_files(path).map(|file| FileStamp::of(&file))
 }
 
 /// Returns the wallet file at `path` and the files that belong to it, whether these exist or not.

@@ -15,13 +15,13 @@ use std::path::{Path, PathBuf};
 use quarry_core::primitives::{PubkeyHash, sha256, unix_now};
 
 use super::error::WalletError;
+use super::files::{check_vacant, collect_ids};
 use super::keychain::encryption::KdfParams;
 use super::keychain::hd;
 use super::keychain::mnemonic::{self, Entropy};
 use super::keychain::secrets::{Unlocked, checked_plain_secret, put_secret};
 use super::persist::address_index::AddressIndex;
 use super::persist::format::WalletFile;
-use super::persist::history::History;
 use super::persist::io::{self, FileHash, FileStamp, WriteLock};
 use super::persist::journal::Journal;
 
@@ -68,10 +68,10 @@ impl Wallet {
     /// # Errors
     /// [`WalletError::AlreadyExists`], [`WalletError::EmptyPassphrase`], or an I/O error.
     pub fn create(path: impl AsRef<Path>, passphrase: Option<&str>) -> Result<Self, WalletError> {
-        Self::create_with(path, passphrase, KdfParams::DEFAULT)
+        Self::create_with(path, passphrase, KdfParams::DEFAULT, unix_now())
     }
 
-    /// Like [`create`](Self::create), with custom KDF parameters.
+    /// Like [`create`](Self::create), with custom KDF parameters, and `now` as the creation time.
     ///
     /// # Errors
     /// See [`create`](Self::create).
@@ -79,78 +79,47 @@ impl Wallet {
         path: impl AsRef<Path>,
         passphrase: Option<&str>,
         kdf: KdfParams,
-    ) -> Result<Self, WalletError> {
-        Self::write_new(
-            path.as_ref(),
-            Entropy::generate()?,
-            passphrase,
-            kdf,
-            unix_now(),
-        )
-    }
-
-    /// Like [`create`](Self::create), with `now` as the creation time.
-    pub(crate) fn create_at(
-        path: &Path,
-        passphrase: Option<&str>,
         now: u64,
     ) -> Result<Self, WalletError> {
-        Self::write_new(
-            path,
-            Entropy::generate()?,
-            passphrase,
-            KdfParams::DEFAULT,
-            now,
-        )
+        let entropy = Entropy::generate()?;
+        Self::write_new(path.as_ref(), entropy, passphrase, kdf, now, |_, _| Ok(()))
     }
 
-    /// Creates a wallet from an English BIP39 phrase of 12, 15, 18, 21 or 24 words. Call
+    /// Creates a wallet in `data_dir` from an English BIP39 phrase of 12, 15, 18, 21 or 24 words. Call
     /// [`discover`](Self::discover) afterwards to find its used addresses.
     ///
     /// # Errors
     /// [`WalletError::BadPhrase`], and the errors of [`create`](Self::create).
     pub fn restore(
         path: impl AsRef<Path>,
-        phrase: &str,
-        passphrase: Option<&str>,
-    ) -> Result<Self, WalletError> {
-        Self::restore_with(path, phrase, passphrase, KdfParams::DEFAULT)
-    }
-
-    /// Like [`restore`](Self::restore), with custom KDF parameters.
-    ///
-    /// # Errors
-    /// See [`restore`](Self::restore).
-    pub fn restore_with(
-        path: impl AsRef<Path>,
+        data_dir: &Path,
         phrase: &str,
         passphrase: Option<&str>,
         kdf: KdfParams,
     ) -> Result<Self, WalletError> {
-        Self::write_new(
-            path.as_ref(),
-            Entropy::from_phrase(phrase)?,
-            passphrase,
-            kdf,
-            unix_now(),
-        )
+        let entropy = Entropy::from_phrase(phrase)?;
+        let prepare = |lock: &WriteLock, id| collect_ids(lock, id, data_dir);
+        Self::write_new(path.as_ref(), entropy, passphrase, kdf, unix_now(), prepare)
     }
 
+    /// Calls `prepare` once the path is known to be vacant.
     fn write_new(
         path: &Path,
         entropy: Entropy,
         passphrase: Option<&str>,
         kdf: KdfParams,
         now: u64,
+        prepare: impl FnOnce(&WriteLock, PubkeyHash) -> Result<(), WalletError>,
     ) -> Result<Self, WalletError> {
         if passphrase == Some("") {
             return Err(WalletError::EmptyPassphrase);
         }
         io::create_parent_dir(path)?;
         let lock = WriteLock::acquire(path)?;
-        lock.check_vacant()?;
         let unlocked = Unlocked::new(entropy);
         let mut file = WalletFile::new(unlocked.id()?, now);
+        check_vacant(&lock, &file.id)?;
+        prepare(&lock, file.id)?;
         put_secret(&mut file, &unlocked.entropy, passphrase, kdf)?;
         let hash = file.save(&lock)?;
         Self::of_file(path, file, hash, Some(unlocked))
@@ -160,41 +129,34 @@ impl Wallet {
     pub(crate) fn create_watch_only(path: &Path, now: u64) -> Result<Self, WalletError> {
         io::create_parent_dir(path)?;
         let lock = WriteLock::acquire(path)?;
-        lock.check_vacant()?;
         let mut id = [0; 20];
         mnemonic::fill_random(&mut id)?;
         let mut file = WalletFile::new(PubkeyHash::from_bytes(id), now);
+        check_vacant(&lock, &file.id)?;
         file.watch_only = true;
         let hash = file.save(&lock)?;
         Self::of_file(path, file, hash, None)
     }
 
-    /// Restores the backup `copy` to `path`, validating it as [`open`](Self::open) does. The
+    /// Restores the backup `copy` to `path` in `data_dir`, validating it as [`open`](Self::open) does. The
     /// backup's journal and history, if any, are restored too.
     ///
     /// # Errors
     /// [`WalletError::AlreadyExists`], the errors of opening the backup, or an I/O error.
     pub(crate) fn restore_file(
         path: impl AsRef<Path>,
+        data_dir: &Path,
         copy: impl AsRef<Path>,
     ) -> Result<Self, WalletError> {
         let path = path.as_ref();
         // Opening the backup also applies the addresses recorded only in its journal.
-        let mut copied = Self::open(copy)?;
+        let copied = Self::open(copy)?;
         io::create_parent_dir(path)?;
-        let lock = WriteLock::acquire(path)?;
-        lock.check_vacant()?;
-        // If this wallet's journal survives at the destination, keep it: it is newer than the
-        // backup's.
-        let mut existing = Journal::new(path, copied.file.id);
-        existing.refresh()?;
-        if !existing.has_payments() && copied.journal.has_payments() {
-            copied.journal.copy_to(&lock)?;
-        }
-        // Later records win, so a surviving history goes after the backup's.
-        History::new(path, copied.file.id).prepend(&lock, copied.history_file().lines()?)?;
-        let hash = copied.file.save(&lock)?;
-        Self::of_file(path, copied.file, hash, copied.unlocked)
+        let (lock, mut file) = (WriteLock::acquire(path)?, copied.file.clone());
+        check_vacant(&lock, &file.id)?;
+        collect_ids(&lock, file.id, data_dir)?;
+        let hash = copied.copy_to(&lock, &mut file)?;
+        Self::of_file(path, file, hash, copied.unlocked)
     }
 
     fn of_file(
@@ -208,13 +170,12 @@ impl Wallet {
             hash,
             path: path.to_owned(),
             address_index: AddressIndex::of(&file, AddressIndex::default()),
-            journal: Journal::new(path, file.id),
+            journal: Journal::open(path, file.id)?,
             key_changes: 0,
             file,
             unlocked,
             checked: HashSet::new(),
         };
-        wallet.journal.refresh()?;
         // Only a node reads the history, but every command reports that it is unsafe or unreadable.
         drop(wallet.history_file().lines()?);
         wallet.apply_journal();
@@ -250,12 +211,8 @@ impl Wallet {
         self.refresh_journal()?;
         self.reload()?;
         WriteLock::for_backup(copy.as_ref(), |lock| {
-            if self.journal.has_payments() {
-                self.journal.copy_to(lock)?;
-            }
-            History::new(copy.as_ref(), self.file.id)
-                .replace(lock, self.history_file().lines()?)?;
-            self.file.save(lock).map(drop)
+            check_vacant(lock, &self.file.id)?;
+            self.copy_to(lock, &mut self.file.clone()).map(drop)
         })
     }
 

@@ -561,7 +561,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let path = dir.path().join("wallet.json");
         let cheap = KdfParams::new(8, 1, 1).expect("valid KDF parameters");
-        Wallet::create_with(&path, Some("open sesame"), cheap).expect("new wallet file");
+        Wallet::create_with(&path, Some("open sesame"), cheap, 0).expect("new wallet file");
         let service = LoadedWallet::new(String::new(), path);
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let alive = || runtime.metrics().num_alive_tasks();

@@ -1,7 +1,7 @@
 //! The test accounts of `up --fund`: their wallet, and their part of the startup summary.
 
 use quarry_node::node::NodeView;
-use quarry_node::wallet::{Branch, TEST_PHRASE, Wallet, test_keys};
+use quarry_node::wallet::{Branch, KdfParams, TEST_PHRASE, Wallet, test_keys};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -21,10 +21,14 @@ pub(super) fn create_wallet(context: &Context) -> CliResult {
         .iter()
         .map(|key| key.public_key().pubkey_hash())
         .collect();
-    let made =
-        Wallet::restore(context.datadir.wallet_file(), TEST_PHRASE, None).and_then(|mut wallet| {
-            wallet.discover(context.spec.coin_type, |hash| hashes.contains(hash))
-        });
+    let made = Wallet::restore(
+        context.datadir.wallet_file(),
+        context.datadir.path(),
+        TEST_PHRASE,
+        None,
+        KdfParams::DEFAULT,
+    )
+    .and_then(|mut wallet| wallet.discover(context.spec.coin_type, |hash| hashes.contains(hash)));
     made.map(drop)
         .or_fail_to("create the wallet of the test accounts")
 }

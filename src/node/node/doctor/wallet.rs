@@ -3,12 +3,19 @@
 use std::io;
 use std::path::Path;
 
+use itertools::Itertools;
 use quarry_core::consensus::ChainSpec;
 
 use super::leftovers::entries;
 use super::{DoctorReport, backup_path, move_aside_command, shell_word};
 use crate::node::datadir::DataDir;
-use crate::wallet::{Wallet, WalletError, wallet_name, wallets_dir};
+use crate::wallet::{Wallet, WalletError, three_files, wallet_name, wallets_dir};
+
+/// The commands that restore a wallet under its name, where it keeps its journal.
+struct Restore {
+    phrase: String,
+    backup: String,
+}
 
 /// Checks the default wallet and all named wallets, without decrypting them. `asked` is the
 /// `--wallet` value, and `spec` the chain spec if it could be loaded.
@@ -19,11 +26,20 @@ pub(super) fn check_all(
     spec: Option<&ChainSpec>,
     quarry: &dyn Fn(&str) -> String,
 ) {
+    let from_backup = |name: &str| {
+        quarry(&format!(
+            "rpc restorewallet {} BACKUP",
+            shell_word(Path::new(name))
+        ))
+    };
     let file = dir.wallet_file();
     match Wallet::open(&file) {
         Err(WalletError::NotFound { .. }) => found.facts.push(("Wallet", "none".to_owned())),
         opened => {
-            let restore = quarry("restore-wallet");
+            let restore = Restore {
+                phrase: quarry("restore-wallet"),
+                backup: from_backup(""),
+            };
             if let Some(protection) = check_wallet(found, opened, &file, spec, &restore) {
                 let fact = format!("{}, {protection}", file.display());
                 found.facts.push(("Wallet", fact));
@@ -41,7 +57,10 @@ pub(super) fn check_all(
     let named: Vec<_> = named.collect();
     let mut healthy = Vec::new();
     for (name, file) in &named {
-        let restore = of_wallet(name, "restore-wallet");
+        let restore = Restore {
+            phrase: of_wallet(name, "restore-wallet"),
+            backup: from_backup(name),
+        };
         let protection = check_wallet(found, Wallet::open(file), file, spec, &restore);
         healthy.extend(protection.map(|protection| format!("{name} ({protection})")));
     }
@@ -56,17 +75,17 @@ pub(super) fn check_all(
     }
 }
 
-/// Reports problems with the wallet in `file` and its journal. `restore` is the command that
-/// restores it from its recovery phrase. If the wallet opens, returns a description of its
+/// Reports problems with the wallet in `file` and its journal.
+/// If the wallet opens, returns a description of its
 /// encryption status.
 fn check_wallet(
     found: &mut DoctorReport,
     opened: Result<Wallet, WalletError>,
     file: &Path,
     spec: Option<&ChainSpec>,
-    restore: &str,
+    restore: &Restore,
 ) -> Option<&'static str> {
-    let wallet = match opened {
+    let wallet = match opened.and_then(|it| it.check_mounts().map(|()| it)) {
         Ok(wallet) => wallet,
         Err(error) => {
             let (why, fix) = fix_for(&error, file, restore);
@@ -105,55 +124,56 @@ fn check_wallet(
 
 /// Returns the consequence of a wallet error and the command that fixes it. The path in `error` may
 /// be the wallet's journal or history rather than `wallet`.
-fn fix_for(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option<String>) {
-    let close = |path: &Path| Some(format!("chmod 600 {}", shell_word(path)));
-    let copy_of = |path: &str| {
-        let file = shell_word(wallet);
-        format!(
-            "{} && cp {path} {file} && chmod 600 {file}",
-            move_aside_command(wallet)
-        )
+fn fix_for(error: &WalletError, wallet: &Path, restore: &Restore) -> (String, Option<String>) {
+    // A copy usually has the wrong mode on all its files.
+    let files = three_files(wallet).into_iter().filter(|it| it.is_file());
+    let close = Some(format!(
+        "chmod 600 {}",
+        files.map(|it| shell_word(&it)).join(" ")
+    ));
+    let replace = |target: &Path, source: &str| {
+        let (aside, file) = (move_aside_command(target), shell_word(target));
+        format!("{aside} && cp {source} {file} && chmod 600 {file}")
     };
     let (why, fix) = match error {
         WalletError::WrongMode { path, .. } if path == wallet => (
             "any user who can read the file can spend its coins; if its file system has fixed modes, as exFAT does, move the data directory instead",
-            close(path),
+            close,
         ),
-        WalletError::WrongMode { path, .. } => (
+        WalletError::WrongMode { .. } => (
             "this file reveals the wallet's payments, so the wallet does not open while other users can read it",
-            close(path),
+            close,
         ),
-        WalletError::Io { path, source, .. }
-            if source.kind() == io::ErrorKind::PermissionDenied =>
-        {
-            (
-                "the wallet cannot be opened unless this file is accessible",
-                close(path),
-            )
-        }
-        WalletError::Symlink { path }
-        | WalletError::NotAFile { path }
-        | WalletError::Io { path, .. }
-            if path != wallet =>
-        {
-            (
-                "the wallet does not open with this file; without it, transactions that are in no mempool are lost, and up to 20 recent addresses are generated again",
-                Some(move_aside_command(path)),
-            )
-        }
-        WalletError::Symlink { .. } if wallet.is_file() => (
-            "a wallet must be a regular file; the fix replaces the link with a copy of its target",
-            Some(copy_of(&shell_word(&backup_path(wallet)))),
+        WalletError::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => (
+            "the wallet cannot be opened unless this file is accessible",
+            close,
         ),
+        WalletError::Symlink { path } if path.is_file() => (
+            "a wallet's files must be regular files; the fix replaces the link with a copy of its target",
+            Some(replace(path, &shell_word(&backup_path(path)))),
+        ),
+        WalletError::NotAFile { path } if path != wallet => (
+            "the wallet does not open while something else has the name of this file",
+            Some(move_aside_command(path)),
+        ),
+        WalletError::Symlink { path } | WalletError::Io { path, .. } if path != wallet => (
+            "the wallet does not open without this file, which records its payments; bring the file back, or restore a backup under another name",
+            None,
+        ),
+        WalletError::Mounted { .. } => ("the wallet makes no payment and no new address", None),
         WalletError::UnknownVersion { .. } => ("the file is not corrupt and needs no repair", None),
         _ => {
             let why = format!(
-                "the wallet cannot be used; if you have a backup, run `{}`; otherwise the recovery phrase restores everything except imported keys",
-                copy_of("BACKUP")
+                "the wallet cannot be used; if you have a backup, move only this file away, start the node, and run `{}`; otherwise the recovery phrase restores everything except imported keys",
+                restore.backup
             );
             return (
                 why,
-                Some(format!("{} && {restore}", move_aside_command(wallet))),
+                Some(format!(
+                    "{} && {}",
+                    move_aside_command(wallet),
+                    restore.phrase
+                )),
             );
         }
     };
@@ -209,7 +229,7 @@ mod tests {
             assert_eq!(damaged.level, Level::Problem);
             let fix = format!("{} && {restore}", move_aside_command(file));
             assert_eq!(damaged.mend, Some(fix));
-            assert!(damaged.why.contains("cp BACKUP"), "{}", damaged.why);
+            assert!(damaged.why.contains("rpc restorewallet"), "{}", damaged.why);
             fs::write(file, whole).expect("the directory is writable");
         }
         assert!(diagnose_chain(&dir, "dev", None).is_healthy());

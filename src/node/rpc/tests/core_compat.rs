@@ -184,7 +184,8 @@ fn locked_wallet_errors_use_bitcoin_core_wording() {
     let node = Node::without_wallet();
     let path = node.dir.path().join("wallet.json");
     let cheap = KdfParams::new(8, 1, 1).expect("valid KDF parameters");
-    let mut made = Wallet::create_with(&path, Some("open sesame"), cheap).expect("new wallet file");
+    let mut made =
+        Wallet::create_with(&path, Some("open sesame"), cheap, 0).expect("new wallet file");
     made.new_address(1).expect("unlocked wallet");
     drop(made);
     let pay = json!([EXTERNAL_ADDRESS, 1]);

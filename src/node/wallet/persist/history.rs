@@ -191,7 +191,7 @@ impl History {
         self.write(lines, None)
     }
 
-    /// Atomically inserts lines before the content, which is kept even if it is another wallet's.
+    /// Atomically inserts lines before the content.
     pub(crate) fn prepend(
         &self,
         _: &WriteLock,

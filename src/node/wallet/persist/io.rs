@@ -181,7 +181,7 @@ impl WriteLock {
         }
     }
 
-    /// Calls `write` with the lock of the vacant `path`, and leaves no new lock file behind. A second
+    /// Calls `write` with the lock of `path`, and leaves no new lock file behind. A second
     /// backup that waits for the same lock then finds the path taken.
     pub(crate) fn for_backup(
         path: &Path,
@@ -190,12 +190,17 @@ impl WriteLock {
         let lock_path = with_suffix(path, ".lock");
         let is_new = !lock_path.exists();
         let lock = Self::acquire(path)?;
-        let written = lock.check_vacant().and_then(|()| write(&lock));
+        let written = write(&lock);
         if is_new {
             // A file that remains is empty, and does no harm.
             let _ = fs::remove_file(lock_path);
         }
         written
+    }
+
+    /// The path of the wallet file.
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// Fails if anything exists at the wallet's path, including a dangling symlink.

@@ -20,12 +20,13 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead, BufReader, Seek, SeekFrom, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use quarry_core::os::files::sync_data;
 use quarry_core::primitives::{ChainId, Encode, PubkeyHash, Txid, sha256d};
 use quarry_core::util::log;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use super::io::{self, WriteLock};
@@ -38,6 +39,8 @@ use crate::wallet::keychain::hd::Branch;
 const SUFFIX: &str = ".sent";
 /// Length of a line's checksum in bytes, before hex encoding.
 const CHECKSUM_BYTES: usize = 8;
+/// Length of [`Journal::tail`]: more than the lines of one payment, which have their own checksums.
+const TAIL_BYTES: u64 = 4096;
 /// Minimum journal size for compaction, in bytes.
 const MIN_COMPACT_BYTES: u64 = 1 << 20;
 
@@ -85,6 +88,8 @@ pub(crate) struct Journal {
     file: Option<File>,
     /// File offset after the last complete line replayed.
     read: u64,
+    /// The bytes before that offset. They reveal a file that `cp` has overwritten in place.
+    tail: Vec<u8>,
     /// The file size that triggers the next compaction.
     compact_from: u64,
     /// Set when revealing an address triggered a rewrite. That path cannot identify settled
@@ -105,18 +110,21 @@ struct JournalState {
 }
 
 impl Journal {
-    /// Creates the handle for a wallet's journal. Nothing is read until [`refresh`](Self::refresh).
-    pub(crate) fn new(wallet_path: &Path, wallet: PubkeyHash) -> Self {
-        Self {
+    /// Reads the journal of the wallet at `wallet_path`. It need not exist.
+    pub(crate) fn open(wallet_path: &Path, wallet: PubkeyHash) -> Result<Self, WalletError> {
+        let mut journal = Self {
             path: io::with_suffix(wallet_path, SUFFIX),
             wallet,
             file: None,
             read: 0,
+            tail: Vec::new(),
             compact_from: MIN_COMPACT_BYTES,
             prune_pending: false,
             corrupt_lines: 0,
             state: JournalState::default(),
-        }
+        };
+        journal.refresh()?;
+        Ok(journal)
     }
 
     /// Returns the outgoing transactions.
@@ -126,11 +134,6 @@ impl Journal {
 
     pub(crate) const fn ids(&self) -> &PaymentIds {
         &self.state.ids
-    }
-
-    /// Whether the journal has anything that the wallet file cannot hold.
-    pub(crate) fn has_payments(&self) -> bool {
-        self.sent().iter().next().is_some() || self.ids().iter().next().is_some()
     }
 
     /// Returns the number of lines skipped as invalid.
@@ -175,7 +178,7 @@ impl Journal {
         let is_same = match (&known, &on_disk) {
             (None, None) => return Ok(()),
             (Some(known), Some(on_disk)) => {
-                io::same_file(known, on_disk) && on_disk.len() >= self.read
+                io::same_file(known, on_disk) && self.read_tail().is_some_and(|it| it == self.tail)
             }
             (Some(_), None) | (None, Some(_)) => false,
         };
@@ -190,6 +193,20 @@ impl Journal {
             None => self.reset(None),
         }
         self.replay()
+    }
+
+    /// Reads the bytes before the end of the last line replayed. Returns `None` if the file lacks them.
+    fn read_tail(&self) -> Option<Vec<u8>> {
+        let start = self.read.saturating_sub(TAIL_BYTES);
+        let mut tail = vec![0; usize::try_from(self.read - start).ok()?];
+        self.file.as_ref()?.read_exact_at(&mut tail, start).ok()?;
+        Some(tail)
+    }
+
+    /// Notes that the state now covers the file up to the offset `read`.
+    fn advance_to(&mut self, read: u64) {
+        self.read = read;
+        self.tail = self.read_tail().unwrap_or_default();
     }
 
     fn reset(&mut self, file: Option<File>) {
@@ -219,6 +236,7 @@ impl Journal {
                 None => self.corrupt_lines += 1,
             }
         }
+        self.advance_to(self.read);
         let lines = self.corrupt_lines - corrupt_lines;
         if lines > 0 {
             // Warn once, not per line: a journal left by another wallet may have thousands.
@@ -390,7 +408,7 @@ impl Journal {
             let _ = file.set_len(seen.len());
             return Err(failed(source));
         }
-        self.read = seen.len() + bytes.len() as u64;
+        self.advance_to(seen.len() + bytes.len() as u64);
         for entry in entries {
             self.state.apply(entry);
         }
@@ -403,15 +421,44 @@ impl Journal {
         lock.replace_sibling(SUFFIX, &bytes)?;
         let (file, seen) = io::open_checked(&self.path, OpenOptions::new().read(true))?;
         self.file = Some(file);
-        self.read = seen.len();
+        self.advance_to(seen.len());
         self.corrupt_lines = 0;
         self.compact_from = seen.len().saturating_mul(2).max(MIN_COMPACT_BYTES);
         Ok(())
     }
 
-    /// Writes the in-memory state as the journal of the wallet copy that `lock` protects.
-    pub(crate) fn copy_to(&self, lock: &WriteLock) -> Result<(), WalletError> {
-        lock.replace_sibling(SUFFIX, &self.render())
+    /// Writes the in-memory state after a merge. Creates no empty file.
+    pub(crate) fn save(&mut self, lock: &WriteLock) -> Result<(), WalletError> {
+        if self.render().is_empty() {
+            return Ok(());
+        }
+        self.rewrite(lock)
+    }
+
+    /// Adds to the in-memory state the idempotency keys that only `other` has.
+    pub(crate) fn merge_ids(&mut self, other: &Self) {
+        for key in other.ids().iter() {
+            if self
+                .ids()
+                .get(key.chain, &key.id)
+                .is_none_or(|it| it.id != key.id)
+            {
+                self.state.ids.insert(key.clone());
+            }
+        }
+    }
+
+    /// Adds to the in-memory state what only `other` has. Either journal may be the newer one, so a
+    /// transaction that one has abandoned stays abandoned.
+    pub(crate) fn merge(&mut self, other: &Self) {
+        self.merge_ids(other);
+        for (chain, sent) in other.sent().iter() {
+            if self.sent().get(chain, &sent.txid).is_none() {
+                self.state.sent.insert(*chain, sent.clone());
+            } else if sent.abandoned {
+                self.state.sent.abandon(chain, &sent.txid);
+            }
+        }
     }
 
     fn render(&self) -> Vec<u8> {
@@ -454,6 +501,18 @@ impl JournalState {
             Entry::Revealed(revealed) => self.revealed.push(revealed),
         }
     }
+}
+
+/// Returns whether a journal or a history has a line that this wallet has written.
+pub(crate) fn has_line_of(path: &Path, wallet: &PubkeyHash) -> Result<bool, WalletError> {
+    let (file, _) = io::open_checked(path, OpenOptions::new().read(true))?;
+    for line in BufReader::new(file).split(b'\n') {
+        let line = line.map_err(|source| io::io_error("read", path, source))?;
+        if parse_line::<IgnoredAny>(wallet, &line).is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn checksum(wallet: &PubkeyHash, entry: &[u8]) -> [u8; 2 * CHECKSUM_BYTES] {

@@ -73,7 +73,7 @@ fn restoring_a_backup_keeps_a_newer_history() {
     wallet.back_up(&copy).expect("vacant");
     append(&wallet, CHAIN, 2);
     fs::remove_file(wallet.path()).expect("the file exists");
-    let restored = Wallet::restore_file(wallet.path(), &copy).expect("vacant");
+    let restored = Wallet::restore_file(wallet.path(), no_data_dir(), &copy).expect("vacant");
     assert_eq!(read(&restored, CHAIN), [1, 1, 2].map(record));
 }
 
@@ -83,7 +83,7 @@ fn restoring_a_backup_keeps_the_history_of_a_moved_wallet() {
     append(&moved, CHAIN, 1);
     append(&other, CHAIN, 3);
     fs::remove_file(moved.path()).expect("the file exists");
-    let restored = Wallet::restore_file(moved.path(), other.path()).expect("vacant");
+    let restored = Wallet::restore_file(moved.path(), no_data_dir(), other.path()).expect("vacant");
     assert_eq!(read(&restored, CHAIN), [record(3)]);
     assert_eq!(read(&moved, CHAIN), [record(1)]);
 }

@@ -240,12 +240,12 @@ fn a_long_range_is_imported_in_steps() {
 #[test]
 fn payment_to_lookahead_reveals_addresses() {
     let (_dir, path) = temp_wallet_path();
-    let mut all = Wallet::restore(&path, PHRASE, None).expect("restore");
+    let mut all = Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
     let made: Vec<_> = (0..45)
         .map(|_| all.new_address(COIN_TYPE).expect("new"))
         .collect();
     let (_dir, path) = temp_wallet_path();
-    let mut copy = Wallet::restore(&path, PHRASE, None).expect("restore");
+    let mut copy = Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
     assert_eq!(copy.new_address(COIN_TYPE).expect("new"), made[0]);
     let lookahead = copy.unrevealed(COIN_TYPE, GAP_LIMIT, None);
     assert_eq!(
@@ -331,11 +331,11 @@ fn backups_are_complete_and_never_overwrite() {
             fs::read(wallet.path()).expect("read")
         );
         let target = dir.path().join("wallets").join("again.json");
-        let restored = Wallet::restore_file(&target, &copy).expect("restored");
+        let restored = Wallet::restore_file(&target, no_data_dir(), &copy).expect("restored");
         assert!(restored.owns(&hash));
-        let again = Wallet::restore_file(&target, &copy);
+        let again = Wallet::restore_file(&target, no_data_dir(), &copy);
         assert!(matches!(again, Err(WalletError::AlreadyExists { .. })));
         fs::write(&copy, "{}").expect("write");
-        assert!(Wallet::restore_file(dir.path().join("x.json"), &copy).is_err());
+        assert!(Wallet::restore_file(dir.path().join("x.json"), no_data_dir(), &copy).is_err());
     }
 }

@@ -166,7 +166,7 @@ fn key_outlasts_pruning_and_a_backup_but_not_a_rejection_or_a_rollback() {
     assert!(ids(&wallet).is_empty());
     let [copy, restored] = ["copy.json", "restored.json"].map(|it| dir.path().join(it));
     wallet.back_up(&copy).unwrap();
-    let saved = Wallet::restore_file(&restored, &copy).unwrap();
+    let saved = Wallet::restore_file(&restored, no_data_dir(), &copy).unwrap();
     assert!(has_key(&restored, "1"));
     assert!(
         saved
@@ -248,7 +248,7 @@ fn addresses_are_journaled_and_never_repeated() {
         fs::copy(one.path(), &copy).expect("writable");
         fs::copy(journal_of(&one), dir.path().join("copy.sent")).expect("writable");
         let restored = dir.path().join("restored");
-        Wallet::restore_file(&restored, &copy).expect("the path is vacant");
+        Wallet::restore_file(&restored, no_data_dir(), &copy).expect("the path is vacant");
         assert_eq!(listed(&restored), made);
 
         made.push(one.new_address(COIN_TYPE).expect("writable"));
@@ -391,13 +391,13 @@ fn backup_includes_journal() {
     wallet.back_up(&copy).expect("vacant");
     record(&mut wallet, sent(2));
     let target = dir.path().join("restored.json");
-    let restored = Wallet::restore_file(&target, &copy).expect("vacant");
+    let restored = Wallet::restore_file(&target, no_data_dir(), &copy).expect("vacant");
     assert_eq!(ids(&restored), [sent(1).txid]);
 
     // A backup without its journal is still a valid wallet.
     fs::remove_file(dir.path().join("copy.json.sent")).expect("the file exists");
     let target = dir.path().join("again.json");
-    let restored = Wallet::restore_file(&target, &copy).expect("vacant");
+    let restored = Wallet::restore_file(&target, no_data_dir(), &copy).expect("vacant");
     assert!(ids(&restored).is_empty());
 }
 

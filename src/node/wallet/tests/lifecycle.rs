@@ -196,8 +196,8 @@ fn nothing_is_overwritten() {
     let before = fs::read(wallet.path()).expect("read");
     for result in [
         Wallet::create(wallet.path(), None),
-        Wallet::create_with(wallet.path(), Some("p"), cheap()),
-        Wallet::restore(wallet.path(), PHRASE, None),
+        Wallet::create_with(wallet.path(), Some("p"), cheap(), 0),
+        Wallet::restore(wallet.path(), no_data_dir(), PHRASE, None, cheap()),
     ] {
         assert!(matches!(result, Err(WalletError::AlreadyExists { .. })));
     }
@@ -211,7 +211,8 @@ fn failed_creation_leaves_no_file() {
         Wallet::create(&path, Some("")),
         Err(WalletError::EmptyPassphrase)
     ));
-    let error = Wallet::restore(&path, "abandon abandon", None).expect_err("must be rejected");
+    let error = Wallet::restore(&path, no_data_dir(), "abandon abandon", None, cheap())
+        .expect_err("must be rejected");
     assert!(matches!(
         error,
         WalletError::BadPhrase(PhraseError::WordCount { found: 2 })
@@ -227,7 +228,7 @@ fn failed_creation_leaves_no_file() {
 #[test]
 fn phrase_restores_standard_bip44_addresses() {
     let (_dir, path) = temp_wallet_path();
-    let mut wallet = Wallet::restore(&path, PHRASE, None).expect("restore");
+    let mut wallet = Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
     let hash = wallet.new_address(1).expect("new");
     assert_eq!(
         Address::new(hash, 0x6f).to_string(),
@@ -239,7 +240,8 @@ fn phrase_restores_standard_bip44_addresses() {
     let long = "legal winner thank year wave sausage worth useful legal winner thank year wave sausage worth \
                 useful legal winner thank year wave sausage worth title";
     let (_dir, path) = temp_wallet_path();
-    let mut wallet = Wallet::restore_with(&path, long, Some("p"), cheap()).expect("restore");
+    let mut wallet =
+        Wallet::restore(&path, no_data_dir(), long, Some("p"), cheap()).expect("restore");
     wallet.lock().expect("lock");
     wallet.unlock("p").expect("unlock");
     assert_eq!(wallet.recovery_phrase().expect("unlocked").as_str(), long);
@@ -256,7 +258,8 @@ fn phrase_restores_standard_bip44_addresses() {
 fn discovery_bridges_gaps_below_the_limit() {
     for (unused, found) in [(GAP_LIMIT, true), (LOOKAHEAD - 1, true), (LOOKAHEAD, false)] {
         let (_dir, path) = temp_wallet_path();
-        let mut old = Wallet::restore(&path, PHRASE, None).expect("restore");
+        let mut old =
+            Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
         let mut addresses = vec![old.new_address(COIN_TYPE).expect("new")];
         let account = old.file.account(COIN_TYPE).expect("an account");
         let next = account.hashes_in(Branch::External, 1..unused + 2);
@@ -265,7 +268,8 @@ fn discovery_bridges_gaps_below_the_limit() {
         let change = old.new_change_address(COIN_TYPE).expect("new");
 
         let (_dir, path) = temp_wallet_path();
-        let mut restored = Wallet::restore(&path, PHRASE, None).expect("restore");
+        let mut restored =
+            Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
         let count = restored
             .discover(COIN_TYPE, |hash| used.contains(hash) || *hash == change)
             .expect("discover");

@@ -10,7 +10,7 @@ mod spend;
 mod tampering;
 mod tx_store;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
@@ -34,6 +34,11 @@ fn temp_wallet_path() -> (TempDir, PathBuf) {
     (dir, path)
 }
 
+/// A data directory without other copies of the wallet.
+fn no_data_dir() -> &'static Path {
+    Path::new("/nonexistent")
+}
+
 fn plain() -> (TempDir, Wallet) {
     let (dir, path) = temp_wallet_path();
     (dir, Wallet::create(path, None).expect("create"))
@@ -43,6 +48,6 @@ fn encrypted() -> (TempDir, Wallet) {
     let (dir, path) = temp_wallet_path();
     (
         dir,
-        Wallet::create_with(path, Some(PASSPHRASE), cheap()).expect("create"),
+        Wallet::create_with(path, Some(PASSPHRASE), cheap(), 0).expect("create"),
     )
 }

@@ -272,7 +272,7 @@ proptest! {
         share in 1..120_u64, fee_rate in 0..50_u64,
     ) {
         let (_dir, path) = temp_wallet_path();
-        let mut wallet = Wallet::restore(&path, PHRASE, None).expect("restore");
+        let mut wallet = Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
         let hash = wallet.new_address(COIN_TYPE).expect("new");
         let from: Vec<_> =
             (1_u8..).zip(&values).map(|(tag, units)| coin_of(hash, tag, *units)).collect();

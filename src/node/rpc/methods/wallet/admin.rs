@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::amount;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{GAP_LIMIT, Wallet, WalletError};
+use crate::wallet::{GAP_LIMIT, KdfParams, Wallet, WalletError};
 
 /// The `walletversion` of current Bitcoin Core wallets, which clients check.
 const WALLET_VERSION: u32 = 169_900;
@@ -198,7 +198,9 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
             ));
         }
         (true, None) => Wallet::create_watch_only(&path, call.context.now()),
-        (false, passphrase) => Wallet::create_at(&path, passphrase, call.context.now()),
+        (false, passphrase) => {
+            Wallet::create_with(&path, passphrase, KdfParams::DEFAULT, call.context.now())
+        }
     };
     let mut wallet = made.map_err(|error| match error {
         WalletError::AlreadyExists { path } => RpcError::new(
@@ -397,7 +399,7 @@ fn restorewallet(call: &Call<'_>) -> RpcResult {
         let message = format!("Wallet file verification failed. {error}");
         return Err(RpcError::new(code::WALLET_NOT_FOUND, message));
     }
-    let mut wallet = Wallet::restore_file(path, copy)?;
+    let mut wallet = Wallet::restore_file(path, call.context.wallet.data_dir(), copy)?;
     begin_addresses(call, &mut wallet)?;
     let loaded = call.context.wallet.load(name, wallet)?;
     update_startup_list(call, name)?;

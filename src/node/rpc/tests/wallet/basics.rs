@@ -234,6 +234,7 @@ fn a_locked_wallet_receives_and_does_not_pay() {
         &path,
         Some("open sesame"),
         KdfParams::new(8, 1, 1).expect("valid KDF parameters"),
+        0,
     )
     .expect("new wallet file");
     made.new_address(1).expect("unlocked wallet");

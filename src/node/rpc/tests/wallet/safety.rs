@@ -220,7 +220,14 @@ fn restored_phrase_finds_change_beyond_a_gap_before_and_after_its_first_sync() {
     let phrase = original.recovery_phrase().expect("unlocked");
     let restore = |name: &str| {
         let path = node.dir.path().join(format!("wallets/{name}.json"));
-        let mut wallet = Wallet::restore(path, &phrase, None).expect("a new file");
+        let mut wallet = Wallet::restore(
+            path,
+            std::path::Path::new(""),
+            &phrase,
+            None,
+            crate::wallet::KdfParams::DEFAULT,
+        )
+        .expect("a new file");
         wallet.ensure_account(1).expect("unlocked");
         node.call("loadwallet", json!([name]));
     };

@@ -328,7 +328,14 @@ fn restore_finds_change_after_many_unsent_transactions() {
     let wallet = Wallet::open(node.dir.path().join("wallet.json")).expect("valid wallet file");
     let phrase = wallet.recovery_phrase().expect("unencrypted wallet");
     let path = node.dir.path().join("wallets").join("again.json");
-    let mut restored = Wallet::restore(path, &phrase, None).expect("writable directory");
+    let mut restored = Wallet::restore(
+        path,
+        std::path::Path::new(""),
+        &phrase,
+        None,
+        crate::wallet::KdfParams::DEFAULT,
+    )
+    .expect("writable directory");
     restored.new_address(1).expect("writable directory");
     node.call("loadwallet", json!(["again"]));
     let balance = |wallet| {
@@ -381,7 +388,14 @@ fn restore_finds_payments_to_the_first_address() {
     let wallet = Wallet::open(node.dir.path().join("wallet.json")).expect("valid wallet file");
     let phrase = wallet.recovery_phrase().expect("unencrypted wallet");
     let path = node.dir.path().join("wallets").join("again.json");
-    Wallet::restore(path, &phrase, None).expect("writable directory");
+    Wallet::restore(
+        path,
+        std::path::Path::new(""),
+        &phrase,
+        None,
+        crate::wallet::KdfParams::DEFAULT,
+    )
+    .expect("writable directory");
     node.call("loadwallet", json!(["again"]));
     let balance = || {
         node.wallet_call("again", "getbalance", json!([]))

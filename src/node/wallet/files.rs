@@ -1,0 +1,76 @@
+//! Keeps a wallet's file, journal and history together: where they are created, copied and used.
+
+use std::fs;
+use std::path::Path;
+
+use quarry_core::os::files::is_mount_point;
+use quarry_core::primitives::PubkeyHash;
+
+use super::error::WalletError;
+use super::paths::{three_files, wallets_dir};
+use super::persist::format::WalletFile;
+use super::persist::history::History;
+use super::persist::io::{FileHash, WriteLock};
+use super::persist::journal::{Journal, has_line_of};
+use super::wallet::Wallet;
+
+/// Fails unless the wallet `id` can be written to the path of `lock`. A journal or a history may remain
+/// there only from the same wallet, whose IDs it then keeps.
+pub(super) fn check_vacant(lock: &WriteLock, id: &PubkeyHash) -> Result<(), WalletError> {
+    lock.check_vacant()?;
+    let [path, companions @ ..] = three_files(lock.path());
+    let mut files = Vec::new();
+    for file in companions {
+        if file.metadata().is_ok_and(|it| it.len() > 0) && !has_line_of(&file, id)? {
+            files.push(file);
+        }
+    }
+    if files.is_empty() {
+        return Ok(());
+    }
+    Err(WalletError::Leftovers { path, files })
+}
+
+/// Gives the wallet `id`, which is about to be restored at the path of `lock`, the payment IDs that it has
+/// under other names in the data directory.
+pub(super) fn collect_ids(
+    lock: &WriteLock,
+    id: PubkeyHash,
+    data_dir: &Path,
+) -> Result<(), WalletError> {
+    let entries = [data_dir, &wallets_dir(data_dir)].map(fs::read_dir);
+    let mut journal = Journal::open(lock.path(), id)?;
+    for entry in entries.into_iter().flatten().flatten().flatten() {
+        let (found, other) = (entry.path(), entry.path().with_extension(""));
+        let [_, its_journal, _] = three_files(&other);
+        // A journal that cannot be read most likely belongs to another wallet.
+        if found == its_journal && has_line_of(&found, &id).unwrap_or(false) {
+            journal.merge_ids(&Journal::open(&other, id)?);
+        }
+    }
+    journal.save(lock)
+}
+
+impl Wallet {
+    /// Writes `file` to the path of `lock`, and adds this wallet's journal and history to those that remain
+    /// there. The wallet file comes last, so an interrupted copy is no wallet.
+    pub(super) fn copy_to(
+        &self,
+        lock: &WriteLock,
+        file: &mut WalletFile,
+    ) -> Result<FileHash, WalletError> {
+        let mut journal = Journal::open(lock.path(), self.file.id)?;
+        journal.merge(&self.journal);
+        journal.save(lock)?;
+        // Later records win, so a surviving history goes after the copied one.
+        History::new(lock.path(), self.file.id).prepend(lock, self.history_file().lines()?)?;
+        file.save(lock)
+    }
+
+    /// Fails if one of the three files is mounted by itself, and so lies apart from the others.
+    pub(crate) fn check_mounts(&self) -> Result<(), WalletError> {
+        let mut files = three_files(&self.path).into_iter();
+        let mounted = files.find(|file| is_mount_point(file));
+        mounted.map_or(Ok(()), |path| Err(WalletError::Mounted { path }))
+    }
+}
