@@ -211,15 +211,18 @@ pub(super) fn run(context: &Context, command: &WalletCommand) -> CliResult {
                 (false, false) => Some(context.passphrase.new_passphrase()?),
             };
             wallet
-                .set_passphrase(new.as_deref().map(String::as_str))
+                .set_passphrase(
+                    new.as_deref().map(String::as_str),
+                    KdfParams::DEFAULT,
+                    context.datadir.path(),
+                )
                 .or_fail()?;
             let encrypted = wallet.is_encrypted();
             context.out.show(
                 || json!({ "encrypted": encrypted }),
                 || {
                     if encrypted {
-                        "The wallet is encrypted. Earlier backups and snapshots are not affected."
-                            .to_owned()
+                        "The wallet is encrypted. Earlier backups are not affected.".to_owned()
                     } else {
                         "The wallet is stored without a passphrase.".to_owned()
                     }

@@ -4,13 +4,14 @@
 //! <network>/snapshots/NAME/snapshot.json   the manifest
 //! <network>/snapshots/NAME/db              a RocksDB checkpoint; tables are hard links if possible
 //! <network>/snapshots/NAME/mempool.dat     and fees.dat
-//! <network>/snapshots/NAME/wallet.json     and wallets/, as in the data directory
+//! <network>/snapshots/NAME/wallet.json     and wallets/, as in the data directory, but without keys
 //! <network>/snapshots/.restoring           the name of the snapshot that is being restored, and `FORGET_IDS`
 //! <network>/snapshots/.scratch             a snapshot that is being written or deleted
 //! ```
 //!
 //! # Invariants
-//! - A snapshot appears and disappears by one rename, and never changes.
+//! - A snapshot appears and disappears by one rename. It never changes, except that a new passphrase
+//!   removes the keys from an old one.
 //! - Writing `.restoring` commits a restore; nothing else has changed before. While that file
 //!   exists, opening the chain first repeats the whole restore. So an interrupted restore
 //!   leaves the old state or the new one.
@@ -238,7 +239,7 @@ impl Snapshots {
         Ok(found)
     }
 
-    /// Saves the open chain, the mempool's files, all wallets and the mock time. A running node
+    /// Saves the open chain, the mempool's files, the wallets' transactions and the mock time. A running node
     /// must have saved its mempool just before.
     pub fn save(&self, name: &str, chain: &ChainReader, mock_time: u64) -> Result<Snapshot> {
         let path = self.path(name)?;

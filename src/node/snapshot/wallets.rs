@@ -1,4 +1,5 @@
-//! The wallets' part of a snapshot. A snapshot keeps its copies in a data directory's layout.
+//! The wallets' part of a snapshot. A snapshot keeps its copies in a data directory's layout. They have no
+//! keys, unless a release up to 0.7.0 has saved them.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +9,7 @@ use quarry_core::util::format::count;
 use quarry_core::util::log;
 
 use super::{Result, at, files};
-use crate::wallet::{Wallet, wallet_file, wallet_name, wallets_dir};
+use crate::wallet::{Wallet, WalletError, wallet_file, wallet_name, wallets_dir};
 
 /// Lists the wallet files in a data directory or a snapshot, relative to it.
 fn wallet_files(dir: &Path) -> Result<Vec<PathBuf>> {
@@ -21,22 +22,23 @@ fn wallet_files(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(paths.filter(|path| dir.join(path).exists()).collect())
 }
 
-fn copy(from: &Path, to: &Path) -> Result<()> {
-    if let Some(dir) = to.parent() {
-        create_private_dir_all(dir).map_err(at(dir))?;
-    }
-    Ok(Wallet::open(from)?.back_up(to)?)
+fn create_parent(path: &Path) -> Result<()> {
+    let dir = path.parent().unwrap_or(path);
+    create_private_dir_all(dir).map_err(at(dir))
 }
 
-/// Copies every wallet of the data directory into the snapshot.
+/// Copies the transactions and locked coins of every wallet of the data directory into the snapshot.
 pub(super) fn save(data_dir: &Path, snapshot: &Path) -> Result<()> {
-    let files = wallet_files(data_dir)?;
-    files
-        .iter()
-        .try_for_each(|file| copy(&data_dir.join(file), &snapshot.join(file)))
+    for file in wallet_files(data_dir)? {
+        let copy = snapshot.join(&file);
+        create_parent(&copy)?;
+        Wallet::open(data_dir.join(file))?.save_without_keys(&copy)?;
+    }
+    Ok(())
 }
 
-/// Checks that every wallet opens. Returns the warnings about the payment IDs that the snapshot lacks.
+/// Checks that every wallet opens. Returns the warnings about deleted wallets, and about the payment IDs
+/// that the snapshot lacks.
 pub(super) fn check(
     data_dir: &Path,
     snapshot: &Path,
@@ -45,10 +47,15 @@ pub(super) fn check(
 ) -> Result<Vec<String>> {
     // An open wallet holds a file descriptor, so they are opened in turn.
     let saved_files = wallet_files(snapshot)?;
-    for file in &saved_files {
-        Wallet::open(snapshot.join(file))?;
-    }
     let mut warnings = Vec::new();
+    for file in &saved_files {
+        if !Wallet::open(snapshot.join(file))?.has_keys() && !data_dir.join(file).exists() {
+            let file = file.display();
+            warnings.push(format!(
+                "{file} has been deleted, and a snapshot holds no keys"
+            ));
+        }
+    }
     for file in wallet_files(data_dir)? {
         let wallet = Wallet::open(data_dir.join(&file))?;
         let saved = saved_files.contains(&file).then(|| snapshot.join(&file));
@@ -71,8 +78,8 @@ pub(super) fn check(
     Ok(warnings)
 }
 
-/// Brings back the wallets that have been deleted since the snapshot, and resets what every wallet
-/// knows about the chain. Otherwise wallets would broadcast their later payments again.
+/// Resets what every wallet knows about the chain. Otherwise wallets would broadcast their later payments
+/// again. Also brings back a deleted wallet whose keys an old snapshot has.
 pub(super) fn roll_back(
     data_dir: &Path,
     snapshot: &Path,
@@ -84,7 +91,14 @@ pub(super) fn roll_back(
         .iter()
         .filter(|file| !data_dir.join(file).exists())
     {
-        copy(&snapshot.join(file), &data_dir.join(file))?;
+        let copy = snapshot.join(file);
+        if Wallet::open(&copy)?.has_keys() {
+            match Wallet::restore_file(data_dir.join(file), data_dir, &copy) {
+                // The restore is committed, so it must end.
+                Err(error @ WalletError::Leftovers { .. }) => log::warn!("{error}"),
+                restored => drop(restored?),
+            }
+        }
     }
     for file in wallet_files(data_dir)? {
         let copy = snapshot.join(&file);
@@ -92,7 +106,7 @@ pub(super) fn roll_back(
         let (mut wallet, saved) = (Wallet::open(data_dir.join(file))?, saved.transpose()?);
         if saved
             .as_ref()
-            .is_some_and(|saved| saved.fingerprint() != wallet.fingerprint())
+            .is_some_and(|saved| saved.has_keys() && saved.fingerprint() != wallet.fingerprint())
         {
             log::warn!(
                 "{} is not the wallet that the snapshot saved, and is kept; the saved one is {}",
@@ -110,14 +124,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn deleted_wallet_with_a_slash_in_its_name_is_brought_back() {
+    fn deleted_wallet_returns_only_from_an_old_snapshot() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let (data_dir, snapshot) = (dir.path().join("data"), dir.path().join("snapshot"));
-        let path = wallet_file(&data_dir, "specter/shop").expect("valid name");
-        let saved = Wallet::create(&path, None).expect("writable directory");
-        save(&data_dir, &snapshot).expect("writable directory");
+        let [data_dir, old, new] = ["data", "old", "new"].map(|name| dir.path().join(name));
+        let path_in = |dir| wallet_file(dir, "specter/shop").expect("valid name");
+        let (path, spec) = (path_in(&data_dir), ChainSpec::regtest());
+        let mut saved = Wallet::create(&path, None).expect("writable directory");
+        save(&data_dir, &new).expect("writable directory");
+        create_parent(&path_in(&old)).expect("writable directory");
+        saved.back_up(path_in(&old)).expect("vacant");
         std::fs::remove_file(&path).expect("the file exists");
-        roll_back(&data_dir, &snapshot, &ChainSpec::regtest(), false).expect("valid snapshot");
+
+        let warnings = check(&data_dir, &new, &spec, false).expect("valid snapshot");
+        assert!(matches!(&warnings[..], [it] if it.contains("holds no keys")));
+        roll_back(&data_dir, &new, &spec, false).expect("valid snapshot");
+        assert!(!path.exists());
+        roll_back(&data_dir, &old, &spec, false).expect("valid snapshot");
         let restored = Wallet::open(&path).expect("the wallet is back");
         assert_eq!(restored.fingerprint(), saved.fingerprint());
     }

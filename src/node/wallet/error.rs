@@ -41,6 +41,12 @@ pub enum WalletError {
         /// The file.
         path: PathBuf,
     },
+    /// A passphrase would not protect the wallet, because another file has its recovery phrase.
+    #[error("{} has this wallet's recovery phrase in clear text, and may be the only copy of something in it; move that wallet or snapshot out of the data directory, or delete it, before you set a passphrase", .path.display())]
+    ClearCopy {
+        /// The other file.
+        path: PathBuf,
+    },
     /// The path is a symbolic link.
     #[error("{} is a symbolic link; a wallet must be a regular file, so replace the link with the file itself", .path.display())]
     Symlink {

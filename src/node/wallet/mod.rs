@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `wallet` | creating, opening, backing up and modifying a wallet |
 //! | `files` | keeping a wallet's three files together |
+//! | `copies` | other copies of a wallet's secrets in the data directory |
 //! | `keychain` | recovery phrase, key derivation, encryption, addresses, imports |
 //! | `descriptor` | output descriptors |
 //! | `persist` | the wallet file, its journal and its history |
@@ -20,6 +21,7 @@
 //! | `paths` | wallet names and paths in the data directory |
 
 mod balance;
+mod copies;
 pub(crate) mod descriptor;
 mod error;
 mod files;

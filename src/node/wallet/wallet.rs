@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use quarry_core::primitives::{PubkeyHash, sha256, unix_now};
 
+use super::copies;
 use super::error::WalletError;
 use super::files::{check_vacant, collect_ids};
 use super::keychain::encryption::KdfParams;
@@ -98,7 +99,12 @@ impl Wallet {
         kdf: KdfParams,
     ) -> Result<Self, WalletError> {
         let entropy = Entropy::from_phrase(phrase)?;
-        let prepare = |lock: &WriteLock, id| collect_ids(lock, id, data_dir);
+        let prepare = |lock: &WriteLock, id| {
+            if passphrase.is_some() {
+                copies::remove(data_dir, id, None)?;
+            }
+            collect_ids(lock, id, data_dir)
+        };
         Self::write_new(path.as_ref(), entropy, passphrase, kdf, unix_now(), prepare)
     }
 
@@ -214,6 +220,18 @@ impl Wallet {
             check_vacant(lock, &self.file.id)?;
             self.copy_to(lock, &mut self.file.clone()).map(drop)
         })
+    }
+
+    /// Writes a copy with the wallet's transactions and locked coins, but without any key, to the new path
+    /// `copy`.
+    pub(crate) fn save_without_keys(&self, copy: &Path) -> Result<(), WalletError> {
+        let mut file = self.file.without_keys();
+        WriteLock::for_backup(copy, |lock| self.copy_to(lock, &mut file).map(drop))
+    }
+
+    /// Returns whether the wallet has a phrase or a descriptor. A copy in a snapshot has neither.
+    pub(crate) const fn has_keys(&self) -> bool {
+        self.has_private_keys() || !self.file.imports.is_empty()
     }
 
     /// Loads changes made by other processes. If another process set or changed the passphrase,

@@ -55,7 +55,7 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "savesnapshot",
         params: &[NAME],
-        description: "Quarry: saves the chain, the mempool, all wallets and the mock time under a new name.",
+        description: "Quarry: saves the chain, the mempool, the wallets' transactions and the mock time under a new name. It saves no keys.",
         result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\" (the tip), \"time\": n (when it was saved, in Unix seconds), \"mocktime\": n (0 for the system clock), \"warnings\"?: [\"str\", ...]} (object)",
         run: savesnapshot,
     },

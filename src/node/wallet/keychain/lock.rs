@@ -1,10 +1,13 @@
 //! Locking and unlocking the wallet, and changing its passphrase.
 
+use std::path::Path;
+
 use zeroize::Zeroizing;
 
 use super::encryption::KdfParams;
 use super::mnemonic::Entropy;
 use super::secrets::{Unlocked, put_secret};
+use crate::wallet::copies;
 use crate::wallet::error::WalletError;
 use crate::wallet::wallet::Wallet;
 
@@ -49,24 +52,21 @@ impl Wallet {
     /// Encrypts the secret under a new passphrase, or stores it in plaintext if `passphrase` is
     /// `None`.
     ///
-    /// This handle stays unlocked; other processes find a newly encrypted wallet locked. Existing
-    /// backups keep their old passphrase.
+    /// This handle stays unlocked; other processes find a newly encrypted wallet locked. Old snapshots in
+    /// `data_dir` lose their copies of the keys, and backups elsewhere keep their old passphrase.
     ///
     /// # Errors
-    /// [`WalletError::Locked`], [`WalletError::EmptyPassphrase`], or an I/O error.
-    pub fn set_passphrase(&mut self, passphrase: Option<&str>) -> Result<(), WalletError> {
-        self.set_passphrase_with(passphrase, KdfParams::DEFAULT)
-    }
-
-    /// Like [`set_passphrase`](Self::set_passphrase), with custom KDF parameters.
-    ///
-    /// # Errors
-    /// See [`set_passphrase`](Self::set_passphrase).
-    pub(crate) fn set_passphrase_with(
+    /// [`WalletError::Locked`], [`WalletError::EmptyPassphrase`], [`WalletError::ClearCopy`], or an I/O
+    /// error.
+    pub fn set_passphrase(
         &mut self,
         passphrase: Option<&str>,
         kdf: KdfParams,
+        data_dir: &Path,
     ) -> Result<(), WalletError> {
+        if passphrase.is_some() && self.unlocked.is_some() {
+            copies::remove(data_dir, self.file.id, Some(self))?;
+        }
         self.modify(|file, unlocked| {
             if file.watch_only {
                 return Err(WalletError::WatchOnly);

@@ -167,6 +167,25 @@ impl WalletFile {
         self.accounts.len() == other.accounts.len() && ours.map(key).eq(theirs.map(key))
     }
 
+    /// Returns whether this file has every descriptor that `other` has imported.
+    pub(crate) fn has_imports_of(&self, other: &Self) -> bool {
+        let has = |theirs: &ImportRecord| {
+            self.imports
+                .iter()
+                .any(|it| it.descriptor == theirs.descriptor)
+        };
+        other.imports.iter().all(has)
+    }
+
+    /// Returns what a snapshot needs of this file: its ID, and the locked coins.
+    pub(crate) fn without_keys(&self) -> Self {
+        Self {
+            watch_only: true,
+            locked_coins: self.locked_coins.clone(),
+            ..Self::new(self.id, self.created)
+        }
+    }
+
     /// Updates the version and checksum, then atomically replaces the file that `lock` protects.
     pub(crate) fn save(&mut self, lock: &WriteLock) -> Result<FileHash, WalletError> {
         self.version = VERSION;

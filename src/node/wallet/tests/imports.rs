@@ -139,7 +139,7 @@ fn imported_keys_are_usable_and_encrypted_on_disk() {
 
         // Imported keys must remain decryptable after a passphrase change.
         again
-            .set_passphrase_with(Some("another"), cheap())
+            .set_passphrase(Some("another"), cheap(), no_data_dir())
             .expect("unlocked");
         let mut third = Wallet::open(again.path()).expect("open");
         third.unlock("another").expect("unlock");
@@ -161,7 +161,7 @@ fn watch_only_wallet_derives_addresses_but_cannot_sign() {
         Err(WalletError::WatchOnly)
     ));
     assert!(matches!(
-        wallet.set_passphrase_with(Some("x"), cheap()),
+        wallet.set_passphrase(Some("x"), cheap(), no_data_dir()),
         Err(WalletError::WatchOnly)
     ));
     let rejected = wallet.import(COIN_TYPE, &[import(ranged(true), true)]);

@@ -139,14 +139,14 @@ fn the_passphrase_can_be_set_changed_and_removed() {
 
     for passphrase in ["one", "two"] {
         wallet
-            .set_passphrase_with(Some(passphrase), cheap())
+            .set_passphrase(Some(passphrase), cheap(), no_data_dir())
             .expect("set");
         assert!(!wallet.is_locked());
         let first_word = phrase.split(' ').next().expect("words");
         assert!(!text(&wallet).contains(&format!("\"{first_word} ")));
         wallet.lock().expect("lock");
         assert!(matches!(
-            wallet.set_passphrase_with(Some("three"), cheap()),
+            wallet.set_passphrase(Some("three"), cheap(), no_data_dir()),
             Err(WalletError::Locked)
         ));
         wallet.unlock(passphrase).expect("unlock");
@@ -157,7 +157,7 @@ fn the_passphrase_can_be_set_changed_and_removed() {
     ));
     let before = text(&wallet);
     assert!(matches!(
-        wallet.set_passphrase(Some("")),
+        wallet.set_passphrase(Some(""), cheap(), no_data_dir()),
         Err(WalletError::EmptyPassphrase)
     ));
     assert_eq!(
@@ -165,7 +165,9 @@ fn the_passphrase_can_be_set_changed_and_removed() {
         before,
         "a rejected passphrase changes nothing"
     );
-    wallet.set_passphrase(None).expect("remove");
+    wallet
+        .set_passphrase(None, cheap(), no_data_dir())
+        .expect("remove");
     let again = Wallet::open(wallet.path()).expect("open");
     assert!(!again.is_locked() && again.owns(&hash));
     assert_eq!(again.recovery_phrase().expect("plain"), phrase);
@@ -177,13 +179,15 @@ fn another_process_finds_a_changed_passphrase_and_locks() {
     let (_dir, mut one) = plain();
     let mut two = Wallet::open(one.path()).expect("open");
     assert!(!two.is_locked());
-    one.set_passphrase_with(Some("p"), cheap()).expect("set");
+    one.set_passphrase(Some("p"), cheap(), no_data_dir())
+        .expect("set");
     one.new_address(COIN_TYPE).expect("new");
     two.refresh().expect("refresh");
     assert!(two.is_locked());
     two.new_address(COIN_TYPE).expect("new while locked");
     two.unlock("p").expect("unlock");
-    one.set_passphrase(None).expect("remove");
+    one.set_passphrase(None, cheap(), no_data_dir())
+        .expect("remove");
     one.refresh().expect("refresh");
     assert_eq!(one.addresses(COIN_TYPE).len(), 2);
     two.refresh().expect("refresh");

@@ -11,6 +11,7 @@ use super::descriptors::import_one;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::methods::util::messages::signature_of;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::KdfParams;
 use crate::wallet::{Descriptor, WalletError};
 
 /// Maximum unlock timeout in seconds, about three years (Bitcoin Core, `MAX_SLEEP_TIME`).
@@ -146,7 +147,11 @@ fn encryptwallet(call: &Call<'_>) -> RpcResult {
         if passphrase.is_empty() {
             return Err(RpcError::invalid_parameter("passphrase cannot be empty"));
         }
-        wallet.set_passphrase(Some(passphrase))?;
+        wallet.set_passphrase(
+            Some(passphrase),
+            KdfParams::DEFAULT,
+            call.context.wallet.data_dir(),
+        )?;
         Ok(wallet.lock()?)
     })?;
     Ok(json!(
@@ -195,7 +200,11 @@ fn walletpassphrasechange(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_keys(|wallet| {
         let was_locked = wallet.is_locked();
         wallet.unlock(old)?;
-        let changed = wallet.set_passphrase(Some(new));
+        let changed = wallet.set_passphrase(
+            Some(new),
+            KdfParams::DEFAULT,
+            call.context.wallet.data_dir(),
+        );
         if was_locked {
             wallet.lock()?;
         }

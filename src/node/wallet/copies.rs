@@ -1,0 +1,76 @@
+//! Other copies of a wallet's secrets in its data directory, which would defeat a new passphrase: backups,
+//! restored wallets, and the snapshots of releases up to 0.7.0.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use quarry_core::os::files::temp_path;
+use quarry_core::primitives::PubkeyHash;
+use zeroize::Zeroizing;
+
+use super::error::WalletError;
+use super::persist::io::WriteLock;
+use super::wallet::Wallet;
+
+/// How every wallet file begins.
+const HEADER: &[u8] = b"{\n  \"format\": \"quarry-wallet\"";
+/// The depth of `NETWORK/snapshots/NAME/wallets/FILE`, with one level to spare. It also ends a loop of links.
+const MAX_DEPTH: usize = 6;
+
+/// Removes the keys of the wallet `id` from the snapshots in `data_dir`, if the wallet `live` has them all.
+///
+/// # Errors
+/// [`WalletError::ClearCopy`] if any other file has the recovery phrase in clear text. Nothing is changed
+/// then.
+pub(super) fn remove(
+    data_dir: &Path,
+    id: PubkeyHash,
+    live: Option<&Wallet>,
+) -> Result<(), WalletError> {
+    let resolve = |path: &Path| path.canonicalize().ok();
+    // The next write replaces the wallet's own temporary file.
+    let own_files = live.map(|it| [resolve(it.path()), resolve(&temp_path(it.path()))]);
+    let mut saved = Vec::new();
+    for path in wallet_files(data_dir, MAX_DEPTH) {
+        // A damaged file need not parse to give the phrase away.
+        let bytes = Zeroizing::new(fs::read(&path).unwrap_or_default());
+        let has = |text: &str| bytes.windows(text.len()).any(|it| it == text.as_bytes());
+        if own_files
+            .as_ref()
+            .is_some_and(|own| own.contains(&resolve(&path)))
+            || !has(&format!("\"id\": \"{id}\""))
+        {
+            continue;
+        }
+        let inside = path.strip_prefix(data_dir).unwrap_or(&path);
+        let is_in_snapshot = inside.iter().nth(1).is_some_and(|it| it == "snapshots");
+        let is_spare = |copy: &Wallet| live.is_some_and(|it| it.file.has_imports_of(&copy.file));
+        match is_in_snapshot.then(|| Wallet::open(&path).ok()).flatten() {
+            Some(copy) if is_spare(&copy) => saved.push((path, copy.file.without_keys())),
+            _ if has("\"phrase\": ") => return Err(WalletError::ClearCopy { path }),
+            _ => {}
+        }
+    }
+    for (path, mut file) in saved {
+        WriteLock::for_backup(&path, |lock| file.save(lock).map(drop))?;
+    }
+    Ok(())
+}
+
+/// Finds the files that begin like a wallet file, whatever their names.
+fn wallet_files(path: &Path, depth: usize) -> Vec<PathBuf> {
+    if path.is_file() {
+        let mut start = [0; HEADER.len()];
+        let read = File::open(path).and_then(|mut file| file.read_exact(&mut start));
+        return Vec::from_iter((read.is_ok() && start == HEADER).then(|| path.to_owned()));
+    }
+    // Closing any descriptor of a database's LOCK would release this process's lock on it.
+    if depth == 0 || path.join("LOCK").exists() {
+        return Vec::new();
+    }
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    entries
+        .flat_map(|entry| wallet_files(&entry.path(), depth - 1))
+        .collect()
+}
