@@ -5,7 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use quarry_core::keys::Address;
+use quarry_core::primitives::ChainId;
 use quarry_core::primitives::{CompactTarget, Encode, PubkeyHash};
+use quarry_node::wallet::Branch;
 use quarry_node::wallet::Wallet;
 use tempfile::TempDir;
 use test_support::bench::chain::{self, Chain, owner};
@@ -51,7 +53,7 @@ impl Prepared {
         let hashes: Vec<PubkeyHash> = (0..ADDRESSES)
             .map(|_| {
                 wallet
-                    .new_address(spec.coin_type)
+                    .new_address(ChainId::ZERO, spec.coin_type, Branch::External)
                     .expect("the directory is writable")
             })
             .collect();

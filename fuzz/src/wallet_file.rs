@@ -7,7 +7,9 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use quarry_core::primitives::ChainId;
 use quarry_core::primitives::sha256d;
+use quarry_node::wallet::Branch;
 use quarry_node::wallet::{KdfParams, Wallet, WalletError};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -95,9 +97,9 @@ fn open(path: &Path, bytes: &[u8]) {
     .expect("a stored recovery phrase is valid");
     for address in &addresses {
         let made = if address.is_change() {
-            again.new_change_address(address.coin_type)
+            again.new_address(ChainId::ZERO, address.coin_type, Branch::Change)
         } else {
-            again.new_address(address.coin_type)
+            again.new_address(ChainId::ZERO, address.coin_type, Branch::External)
         };
         // An unencrypted wallet's addresses are verified only when signing. An encrypted wallet's
         // addresses are verified on unlock.
@@ -109,7 +111,7 @@ fn open(path: &Path, bytes: &[u8]) {
             );
         }
     }
-    match wallet.new_address(1) {
+    match wallet.new_address(ChainId::ZERO, 1, Branch::External) {
         Ok(new) => {
             assert!(
                 addresses.iter().all(|known| known.hash != new),
@@ -209,11 +211,11 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         for coin_type in coin_types {
             for _ in 0..2 {
                 wallet
-                    .new_address(*coin_type)
+                    .new_address(ChainId::ZERO, *coin_type, Branch::External)
                     .expect("the wallet is unlocked");
             }
             wallet
-                .new_change_address(*coin_type)
+                .new_address(ChainId::ZERO, *coin_type, Branch::Change)
                 .expect("the wallet is unlocked");
         }
         let text = fs::read_to_string(&path).expect("the wallet file exists");

@@ -4,7 +4,7 @@ use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::input;
 use quarry_node::rpc::Client;
-use quarry_node::wallet::{Wallet, WalletError};
+use quarry_node::wallet::{Branch, Wallet, WalletError};
 use serde_json::json;
 
 use super::context::Context;
@@ -114,10 +114,12 @@ pub(crate) fn with_passphrase_hint(error: CliError, passphrase: &str) -> CliErro
 /// needs the passphrase.
 pub(crate) fn new_address(context: &Context, wallet: &mut Wallet) -> CliResult<PubkeyHash> {
     super::ownership::check(&context.selected)?;
-    match wallet.new_address(context.spec.coin_type) {
+    let spec = &context.spec;
+    let draw = |it: &mut Wallet| it.new_address(spec.chain_id(), spec.coin_type, Branch::External);
+    match draw(wallet) {
         Err(WalletError::LockedForNewNetwork { .. }) => {
             unlock(context, wallet)?;
-            wallet.new_address(context.spec.coin_type).or_fail()
+            draw(wallet).or_fail()
         }
         other => other.or_fail(),
     }

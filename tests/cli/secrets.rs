@@ -4,6 +4,8 @@
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 
+use quarry_core::primitives::ChainId;
+use quarry_node::wallet::Branch;
 use quarry_node::wallet::{KdfParams, Wallet};
 use test_support::cli::DataDir;
 
@@ -163,7 +165,9 @@ fn no_secret_stays_in_memory_when_a_wallet_is_locked_or_dropped() {
     let mut wallet = Wallet::open(&path).expect("open the wallet");
     assert_eq!(count_in_memory(&wanted), [0, 0], "created and dropped");
     wallet.unlock("pass").expect("correct passphrase");
-    wallet.new_address(1).expect("valid address");
+    wallet
+        .new_address(ChainId::ZERO, 1, Branch::External)
+        .expect("valid address");
     assert!(
         count_in_memory(&wanted)[0] > 0,
         "the scan finds the entropy of an unlocked wallet"

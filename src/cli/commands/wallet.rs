@@ -168,7 +168,7 @@ fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
     wallet.ensure_account(coin_type).or_fail()?;
     let client = WalletClient::connect(context)?;
     let lag = super::download::lag(&client.chain()?);
-    client.balance(None)?;
+    client.query::<Value>("rescanblockchain", json!([]))?;
     if let Some(lag) = lag {
         context.out.note(format_args!(
             "note: the node may find more addresses, because {lag}"

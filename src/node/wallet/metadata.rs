@@ -116,7 +116,7 @@ impl Wallet {
         self.modify_journal(|journal, lock| journal.reject(lock, chain, txid))
     }
 
-    fn modify_journal(
+    pub(super) fn modify_journal(
         &mut self,
         change: impl FnOnce(&mut Journal, &WriteLock) -> Result<(), WalletError>,
     ) -> Result<(), WalletError> {

@@ -54,7 +54,7 @@ pub use error::WalletError;
 pub(crate) use keychain::addresses::AddressRanges;
 pub use keychain::addresses::{OwnedAddress, Source};
 pub use keychain::encryption::KdfParams;
-pub(crate) use keychain::hd::LOOKAHEAD;
+pub use keychain::hd::LOOKAHEAD;
 pub use keychain::hd::{Branch, GAP_LIMIT};
 pub use keychain::imports::Import;
 pub(crate) use keychain::imports::{ListedDescriptor, MAX_IMPORT_RANGE};

@@ -1,7 +1,8 @@
 //! Transaction builder shared by the wallet's tests.
 
 use quarry_core::primitives::{
-    OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, UncheckedAmount,
+    ChainId, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut,
+    UncheckedAmount,
 };
 
 /// Builds an unsigned transaction that spends `from` and pays each (hash, satoshis) pair in `to`.
@@ -29,3 +30,14 @@ pub(super) fn transaction(
 
 /// Bitcoin Core's P2PKH dust limit in satoshis, which leaves room for a remainder below it.
 pub(crate) const DUST_LIMIT: u64 = 546;
+
+/// Shorthands for tests with one network.
+impl super::Wallet {
+    pub(crate) fn draw(&mut self, coin_type: u32) -> Result<PubkeyHash, super::WalletError> {
+        self.new_address(ChainId::ZERO, coin_type, super::Branch::External)
+    }
+
+    pub(crate) fn draw_change(&mut self, coin_type: u32) -> Result<PubkeyHash, super::WalletError> {
+        self.new_address(ChainId::ZERO, coin_type, super::Branch::Change)
+    }
+}

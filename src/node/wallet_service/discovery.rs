@@ -32,7 +32,7 @@ impl Discovery {
         let coin_type = context.spec().coin_type;
         let is_used = |hash: &_| Ok(db_read(view.has_history(hash))? || context.is_used(hash)?);
         discover_imported(wallet, coin_type, is_used)?;
-        let derived = discover_derived(view, wallet)?;
+        let derived = discover_derived(view, wallet, LOOKAHEAD)?;
         let lookahead = derived.unwrap_or_else(|| wallet.unrevealed(coin_type, LOOKAHEAD, None));
         Ok(Self {
             coin_type,
@@ -83,7 +83,7 @@ impl Discovery {
         wallet: &mut Wallet,
         height: u32,
     ) -> Result<bool, Error> {
-        discover_derived(view, wallet)?;
+        discover_derived(view, wallet, LOOKAHEAD)?;
         discover_imported(wallet, self.coin_type, |hash| {
             db_read(view.has_history(hash))
         })?;
@@ -141,15 +141,22 @@ impl Discovery {
     }
 }
 
+/// Searches far beyond the lookahead, which is too slow for every load. Releases up to 0.7.0 left such gaps,
+/// because they gave each network only addresses that no other had drawn.
+pub(super) fn search_widely(view: &ChainReader, wallet: &mut Wallet) -> Result<(), Error> {
+    discover_derived(view, wallet, crate::limit(50_000, 2 * LOOKAHEAD)).map(drop)
+}
+
 /// Reveals the addresses of the phrase that the chain pays. If there is none, returns the unrevealed
 /// addresses that it has tried, because deriving them is much of the cost of a start.
 fn discover_derived(
     view: &ChainReader,
     wallet: &mut Wallet,
+    gap: u32,
 ) -> Result<Option<Vec<PubkeyHash>>, Error> {
     let (coin_type, mut may_be_used) = (view.spec().coin_type, view.history_filter());
     let (mut tried, mut failure) = (Vec::new(), Ok(()));
-    let used = wallet.undiscovered(coin_type, |hash| {
+    let used = wallet.undiscovered(coin_type, gap, |hash| {
         tried.push(*hash);
         may_be_used(hash)
             && db_read(view.has_history(hash)).map_err(|it| failure = Err(it)) == Ok(true)
@@ -159,7 +166,7 @@ fn discover_derived(
         return Ok(Some(tried));
     }
     let used: BTreeSet<PubkeyHash> = used.into_iter().collect();
-    wallet.discover(coin_type, |hash| used.contains(hash))?;
+    wallet.discover(coin_type, gap, |hash| used.contains(hash))?;
     Ok(None)
 }
 

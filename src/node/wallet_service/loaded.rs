@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::address_cache::{AddressCache, AddressDisplay};
 use super::context::WalletContext;
+use super::discovery::search_widely;
 use super::error::Error;
 use super::fate::{ErasedRewards, PaymentEvent, Reporter};
 use super::index::Index;
@@ -295,7 +296,7 @@ impl LoadedWallet {
         let mut state = self.state();
         let checked = state.with(&self.inner.path, context, |open| match heights {
             Some(heights) => rescan::is_complete(&abortable, open.wallet, open.tx_store, heights),
-            None => Ok(false),
+            None => search_widely(&context.reader().view(), open.wallet).map(|()| false),
         })?;
         let done = checked.and_then(|is_complete| {
             if !is_complete {
@@ -606,7 +607,7 @@ mod tests {
         let before = addresses(&service);
         let call = std::panic::AssertUnwindSafe(|| {
             service.with_keys::<()>(|wallet| {
-                wallet.new_address(0).expect("the file is written");
+                wallet.draw(0).expect("the file is written");
                 panic!("deliberate panic under the wallet lock");
             })
         });

@@ -311,7 +311,7 @@ pub(crate) fn change_address(
         .filter(|_| is_full);
     match oldest.or(last) {
         Some(again) => Ok(again),
-        None => Ok(open.wallet.new_change_address(coin_type)?),
+        None => Ok(open.wallet.unseen_change_address(open.chain, coin_type)?),
     }
 }
 

@@ -3,8 +3,10 @@
 use bitcoinkernel::{
     PrecomputedTransactionData, ScriptPubkey, Transaction, TxOut, VERIFY_ALL_PRE_TAPROOT, verify,
 };
+use quarry_core::primitives::ChainId;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Amount, COIN, Coin, Encode, OutPoint, PubkeyHash, Script, Txid};
+use quarry_node::wallet::Branch;
 use quarry_node::wallet::{FeeRate, Payment, Wallet, WalletCoin};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
@@ -34,7 +36,7 @@ fn signatures_are_low_s_deterministic_and_accepted_by_core() {
     let dir = tempfile::tempdir().expect("a directory can be created");
     let mut wallet = Wallet::create(dir.path().join("wallet.json"), None).expect("a wallet");
     let owned: Vec<PubkeyHash> = (0..20)
-        .map(|_| wallet.new_address(spec.coin_type).expect("an address"))
+        .map(|_| wallet.new_address(ChainId::ZERO, spec.coin_type, Branch::External).expect("an address"))
         .collect();
     let mut random = ChaCha20Rng::seed_from_u64(8);
     let mut inputs = 0;

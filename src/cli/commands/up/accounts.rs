@@ -1,7 +1,7 @@
 //! The test accounts of `up --fund`: their wallet, and their part of the startup summary.
 
 use quarry_node::node::NodeView;
-use quarry_node::wallet::{Branch, KdfParams, TEST_PHRASE, Wallet, test_keys};
+use quarry_node::wallet::{KdfParams, LOOKAHEAD, TEST_PHRASE, Wallet, test_keys};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -28,7 +28,11 @@ pub(super) fn create_wallet(context: &Context) -> CliResult {
         None,
         KdfParams::DEFAULT,
     )
-    .and_then(|mut wallet| wallet.discover(context.spec.coin_type, |hash| hashes.contains(hash)));
+    .and_then(|mut wallet| {
+        wallet.discover(context.spec.coin_type, LOOKAHEAD, |hash| {
+            hashes.contains(hash)
+        })
+    });
     made.map(drop)
         .or_fail_to("create the wallet of the test accounts")
 }

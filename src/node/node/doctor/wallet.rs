@@ -247,15 +247,13 @@ mod tests {
         let mut wallet =
             Wallet::create(dir.wallet_file(), None).expect("the directory is writable");
         let here = ChainSpec::dev().coin_type;
-        wallet
-            .new_address(here + 1)
-            .expect("the directory is writable");
+        wallet.draw(here + 1).expect("the directory is writable");
         let found = diagnose_chain(&dir, "dev", None);
         let levels = of_file(&found, wallet.path())
             .into_iter()
             .map(|one| one.level);
         assert_eq!(levels.collect::<Vec<_>>(), [Level::Note], "{found:?}");
-        wallet.new_address(here).expect("the directory is writable");
+        wallet.draw(here).expect("the directory is writable");
         let found = diagnose_chain(&dir, "dev", None);
         assert!(of_file(&found, wallet.path()).is_empty(), "{found:?}");
     }

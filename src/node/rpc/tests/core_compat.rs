@@ -186,7 +186,7 @@ fn locked_wallet_errors_use_bitcoin_core_wording() {
     let cheap = KdfParams::new(8, 1, 1).expect("valid KDF parameters");
     let mut made =
         Wallet::create_with(&path, Some("open sesame"), cheap, 0).expect("new wallet file");
-    made.new_address(1).expect("unlocked wallet");
+    made.draw(1).expect("unlocked wallet");
     drop(made);
     let pay = json!([EXTERNAL_ADDRESS, 1]);
     let locked = "Please enter the wallet passphrase with walletpassphrase first";

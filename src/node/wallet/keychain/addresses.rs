@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use quarry_core::keys::SecretKey;
-use quarry_core::primitives::{PubkeyHash, unix_now};
+use quarry_core::primitives::{ChainId, PubkeyHash, unix_now};
 
 use super::account::{Account, AddressRecord, gap_limit};
 use super::hd::{self, Branch, INDEX_END, LOOKAHEAD};
@@ -16,6 +16,7 @@ use super::secrets::Unlocked;
 use crate::wallet::descriptor::{DerivedKey, Descriptor, KeyOrigin};
 use crate::wallet::error::WalletError;
 use crate::wallet::persist::address_index::AddressLocation;
+use crate::wallet::persist::draws::Draw;
 use crate::wallet::persist::format::{ImportRecord, WalletFile};
 use crate::wallet::persist::io::WriteLock;
 use crate::wallet::persist::journal::RevealedAddress;
@@ -122,7 +123,7 @@ impl Wallet {
             .collect();
         let paid: BTreeSet<&PubkeyHash> = paid.iter().collect();
         let in_lookahead = paid.iter().any(|hash| !self.watches(coin_type, hash))
-            && !(self.undiscovered(coin_type, |hash| paid.contains(hash))?).is_empty();
+            && !(self.undiscovered(coin_type, LOOKAHEAD, |hash| paid.contains(hash))?).is_empty();
         if imports.is_empty() && !in_lookahead {
             return Ok(false);
         }
@@ -136,7 +137,9 @@ impl Wallet {
             }
             if in_lookahead {
                 let account = account(file, unlocked, coin_type)?;
-                reveal_used(account, &mut |hash: &PubkeyHash| paid.contains(hash))?;
+                reveal_used(account, LOOKAHEAD, &mut |hash: &PubkeyHash| {
+                    paid.contains(hash)
+                })?;
             }
             Ok(())
         })?;
@@ -147,7 +150,7 @@ impl Wallet {
     /// of addresses added.
     ///
     /// Each branch is revealed up to the last address for which `is_used` returns `true`. The scan
-    /// stops after 1,000 consecutive unused addresses; a long change branch has a larger
+    /// stops after `gap` consecutive unused addresses; a long change branch has a larger
     /// limit, which covers all that a lost journal can have held. To find an address beyond a gap,
     /// reveal addresses up to it.
     ///
@@ -156,11 +159,12 @@ impl Wallet {
     pub fn discover(
         &mut self,
         coin_type: u32,
+        gap: u32,
         mut is_used: impl FnMut(&PubkeyHash) -> bool,
     ) -> Result<usize, WalletError> {
         self.modify(|file, unlocked| {
             let account = account(file, unlocked, coin_type)?;
-            reveal_used(account, &mut is_used)
+            reveal_used(account, gap, &mut is_used)
         })
     }
 
@@ -172,13 +176,14 @@ impl Wallet {
     pub(crate) fn undiscovered(
         &self,
         coin_type: u32,
+        gap: u32,
         mut is_used: impl FnMut(&PubkeyHash) -> bool,
     ) -> Result<Vec<PubkeyHash>, WalletError> {
         let mut found = Vec::new();
         let mut collect = |hash: &PubkeyHash| is_used(hash).then(|| found.push(*hash)).is_some();
         if let Some(account) = self.file.account(coin_type) {
             for branch in Branch::ALL {
-                used_beyond(account, branch, &mut collect)?;
+                used_beyond(account, branch, gap, &mut collect)?;
             }
         }
         Ok(found)
@@ -414,12 +419,13 @@ fn account<'a>(
 /// Reveals each branch up to its last used address. Returns the number of addresses added.
 fn reveal_used(
     account: &mut Account,
+    gap: u32,
     is_used: &mut impl FnMut(&PubkeyHash) -> bool,
 ) -> Result<usize, WalletError> {
     let before = account.addresses.len();
     for branch in Branch::ALL {
         let first = account.next(branch);
-        let found = used_beyond(account, branch, is_used)?;
+        let found = used_beyond(account, branch, gap, is_used)?;
         for _ in first..found {
             account.add(branch, unix_now())?;
         }
@@ -431,12 +437,13 @@ fn reveal_used(
 fn used_beyond(
     account: &Account,
     branch: Branch,
+    gap: u32,
     is_used: &mut impl FnMut(&PubkeyHash) -> bool,
 ) -> Result<u32, WalletError> {
     let coin_type = account.coin_type;
     let mut end = account.next(branch);
     let mut index = end;
-    let limit = |end: u32| (end + LOOKAHEAD.max(gap_limit(branch, end))).min(INDEX_END);
+    let limit = |end: u32| (end + gap.max(gap_limit(branch, end))).min(INDEX_END);
     while index < limit(end) {
         let hashes = account.hashes_in(branch, index..limit(end));
         for hash in hashes.ok_or(WalletError::Derivation { coin_type })? {
@@ -450,39 +457,74 @@ fn used_beyond(
 }
 
 impl Wallet {
-    /// Reveals a new receiving address for a coin type. The change is durable when this returns.
+    /// Returns an address that the network `chain` has not had yet, and that a search of that chain will
+    /// reach. The change is durable when this returns.
     ///
     /// # Errors
     /// [`WalletError::LockedForNewNetwork`] if the wallet is locked and has no account for the coin
-    /// type, or an I/O error.
-    pub fn new_address(&mut self, coin_type: u32) -> Result<PubkeyHash, WalletError> {
-        self.reveal_address(coin_type, Branch::External)
-    }
-
-    /// Reveals a new change address.
-    ///
-    /// # Errors
-    /// See [`new_address`](Self::new_address).
-    pub fn new_change_address(&mut self, coin_type: u32) -> Result<PubkeyHash, WalletError> {
-        self.reveal_address(coin_type, Branch::Change)
-    }
-
-    fn reveal_address(
+    /// type, [`WalletError::Mounted`], or an I/O error.
+    pub fn new_address(
         &mut self,
+        chain: ChainId,
         coin_type: u32,
         branch: Branch,
     ) -> Result<PubkeyHash, WalletError> {
-        if self.file.next_import(coin_type, branch).is_none() {
-            let lock = WriteLock::acquire(&self.path)?;
-            // Another process may have appended to the journal.
-            self.refresh()?;
-            if self.can_journal_address(coin_type, branch)
-                && let Some(hash) = self.append_revealed(&lock, coin_type, branch)?
-            {
-                return Ok(hash);
-            }
+        self.draw_address(chain, coin_type, branch, true)
+    }
+
+    /// Reveals a change address that no network has had. The caller must avoid a gap.
+    pub(crate) fn unseen_change_address(
+        &mut self,
+        chain: ChainId,
+        coin_type: u32,
+    ) -> Result<PubkeyHash, WalletError> {
+        self.draw_address(chain, coin_type, Branch::Change, false)
+    }
+
+    fn draw_address(
+        &mut self,
+        chain: ChainId,
+        coin_type: u32,
+        branch: Branch,
+        may_share: bool,
+    ) -> Result<PubkeyHash, WalletError> {
+        self.check_mounts()?;
+        if self.file.next_import(coin_type, branch).is_some() {
+            return self.next_address(coin_type, branch);
         }
-        self.next_address(coin_type, branch)
+        let draw = |index| Draw {
+            chain,
+            coin_type,
+            branch,
+            first: index,
+            last: index,
+        };
+        let lock = WriteLock::acquire(&self.path)?;
+        // Another process may have appended to the journal.
+        self.refresh()?;
+        if may_share
+            && let Some(index) = self.journal.draws().shared_index(chain, coin_type, branch)
+            && let Some(account) = self
+                .file
+                .account(coin_type)
+                .filter(|it| index < it.next(branch))
+            && let Some(hash) = account.hashes(branch).and_then(|hash| hash(index))
+        {
+            self.journal.append_drawn(&lock, draw(index), None)?;
+            return Ok(hash);
+        }
+        if self.can_journal_address(coin_type, branch)
+            && let Some(hash) = self.append_revealed(&lock, draw, coin_type, branch)?
+        {
+            return Ok(hash);
+        }
+        drop(lock);
+        let hash = self.next_address(coin_type, branch)?;
+        // Every network mines to the first address.
+        if let Some((Source::Phrase { .. }, index @ 1..)) = self.source_of(&hash) {
+            self.modify_journal(|journal, lock| journal.append_drawn(lock, draw(index), None))?;
+        }
+        Ok(hash)
     }
 
     /// Returns whether another address may be recorded only in the journal. Their number stays
@@ -514,6 +556,7 @@ impl Wallet {
     fn append_revealed(
         &mut self,
         lock: &WriteLock,
+        draw: impl Fn(u32) -> Draw,
         coin_type: u32,
         branch: Branch,
     ) -> Result<Option<PubkeyHash>, WalletError> {
@@ -532,7 +575,8 @@ impl Wallet {
             index,
             created,
         };
-        self.journal.append_revealed(lock, revealed)?;
+        self.journal
+            .append_drawn(lock, draw(index), Some(revealed))?;
         self.apply_revealed();
         let last = self.file.accounts[position].addresses.last();
         let is_new = |record: &&AddressRecord| record.branch() == branch && record.index == index;

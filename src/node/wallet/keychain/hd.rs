@@ -31,7 +31,7 @@ pub const GAP_LIMIT: u32 = 20;
 /// The number of unrevealed addresses of each branch that a wallet searches and watches (Bitcoin
 /// Core, `DEFAULT_KEYPOOL_SIZE`). [`GAP_LIMIT`] is too few: a reorg can erase the use of any number of
 /// addresses in a row. Each load of a wallet derives these addresses and looks them up.
-pub(crate) const LOOKAHEAD: u32 = 1_000;
+pub const LOOKAHEAD: u32 = 1_000;
 
 /// The BIP44 change level: receiving or change addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

@@ -29,6 +29,7 @@ use quarry_core::util::log;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
+use super::draws::{Draw, Draws};
 use super::io::{self, WriteLock};
 use super::outgoing::{Outgoing, OutgoingRecord, OutgoingSet};
 use super::payment_ids::{PaymentId, PaymentIds};
@@ -66,6 +67,8 @@ pub(super) enum Entry {
     /// Reveals an address.
     #[serde(rename = "issued")]
     Revealed(RevealedAddress),
+    /// Notes which network has drawn addresses.
+    Drawn(Draw),
 }
 
 /// An address revealed since the wallet file was last written.
@@ -107,6 +110,7 @@ struct JournalState {
     ids: PaymentIds,
     /// Revealed addresses, oldest first.
     revealed: Vec<RevealedAddress>,
+    draws: Draws,
 }
 
 impl Journal {
@@ -151,17 +155,23 @@ impl Journal {
         self.state.revealed.retain(is_missing);
     }
 
-    /// Appends an entry for a revealed address.
-    pub(crate) fn append_revealed(
+    pub(crate) const fn draws(&self) -> &Draws {
+        &self.state.draws
+    }
+
+    /// Appends a drawn address. It comes with `revealed` unless the wallet has it already.
+    pub(crate) fn append_drawn(
         &mut self,
         lock: &WriteLock,
-        revealed: RevealedAddress,
+        draw: Draw,
+        revealed: Option<RevealedAddress>,
     ) -> Result<(), WalletError> {
         if self.read >= self.compact_from {
             self.rewrite(lock)?;
             self.prune_pending = true;
         }
-        self.append(lock, vec![Entry::Revealed(revealed)])
+        let entries = revealed.map(Entry::Revealed).into_iter();
+        self.append(lock, entries.chain([Entry::Drawn(draw)]).collect())
     }
 
     /// Replays the lines appended by any process since the last call. If the file was replaced or
@@ -358,6 +368,7 @@ impl Journal {
     ) -> Result<(), WalletError> {
         let mut kept = JournalState {
             revealed: self.state.revealed.clone(),
+            draws: self.state.draws.clone(),
             ..JournalState::default()
         };
         for (source, is_saved) in [(&*self, false)].into_iter().chain(saved.zip(Some(true))) {
@@ -452,6 +463,9 @@ impl Journal {
     /// transaction that one has abandoned stays abandoned.
     pub(crate) fn merge(&mut self, other: &Self) {
         self.merge_ids(other);
+        for draw in other.state.draws.iter() {
+            self.state.draws.insert(draw);
+        }
         for (chain, sent) in other.sent().iter() {
             if self.sent().get(chain, &sent.txid).is_none() {
                 self.state.sent.insert(*chain, sent.clone());
@@ -473,6 +487,9 @@ impl Journal {
         }
         for revealed in &self.state.revealed {
             write_line(&mut bytes, &self.wallet, &Entry::Revealed(*revealed));
+        }
+        for draw in self.state.draws.iter() {
+            write_line(&mut bytes, &self.wallet, &Entry::Drawn(draw));
         }
         bytes
     }
@@ -499,6 +516,7 @@ impl JournalState {
                 self.ids.remove(chain, txid);
             }
             Entry::Revealed(revealed) => self.revealed.push(revealed),
+            Entry::Drawn(draw) => self.draws.insert(draw),
         }
     }
 }
@@ -522,7 +540,7 @@ fn checksum(wallet: &PubkeyHash, entry: &[u8]) -> [u8; 2 * CHECKSUM_BYTES] {
     digits
 }
 
-pub(super) fn write_line(bytes: &mut Vec<u8>, wallet: &PubkeyHash, entry: &impl Serialize) {
+pub(crate) fn write_line(bytes: &mut Vec<u8>, wallet: &PubkeyHash, entry: &impl Serialize) {
     let (start, json) = (bytes.len(), bytes.len() + 2 * CHECKSUM_BYTES + 1);
     bytes.resize(json, b' ');
     serde_json::to_writer(&mut *bytes, entry)

@@ -6,6 +6,7 @@
 //! lists every transaction. One lock protects all three.
 
 pub(super) mod address_index;
+pub(super) mod draws;
 pub(super) mod format;
 pub(super) mod history;
 pub(super) mod io;

@@ -23,7 +23,7 @@ fn child_makes_addresses() {
         .expect("a number");
     let mut wallet = Wallet::open(path).expect("open");
     for _ in 0..count {
-        let hash = wallet.new_address(COIN_TYPE).expect("new");
+        let hash = wallet.draw(COIN_TYPE).expect("new");
         println!("made {hash}");
     }
 }
@@ -78,7 +78,7 @@ fn concurrent_handles_reveal_distinct_addresses() {
             std::thread::spawn(move || {
                 let mut wallet = Wallet::open(path).expect("open");
                 (0..EACH)
-                    .map(|_| wallet.new_address(COIN_TYPE).expect("new"))
+                    .map(|_| wallet.draw(COIN_TYPE).expect("new"))
                     .collect::<Vec<_>>()
             })
         })
@@ -104,7 +104,7 @@ fn concurrent_processes_reveal_distinct_addresses() {
     let (_dir, mut wallet) = plain();
     let mut children = [start_child(&wallet, 20), start_child(&wallet, 20)];
     let mut made: Vec<_> = (0..20)
-        .map(|_| wallet.new_address(COIN_TYPE).expect("new").to_string())
+        .map(|_| wallet.draw(COIN_TYPE).expect("new").to_string())
         .collect();
     for child in &mut children {
         made.extend(made_by(child));
@@ -140,6 +140,6 @@ fn a_killed_writer_loses_nothing() {
         assert_eq!(known.len(), wallet.addresses(COIN_TYPE).len());
     }
     wallet
-        .new_address(COIN_TYPE)
+        .draw(COIN_TYPE)
         .expect("a dead process holds no lock");
 }

@@ -7,7 +7,7 @@ use quarry_core::primitives::{ChainId, OutPoint, PubkeyHash};
 
 use super::super::testing::transaction;
 use super::super::{Outgoing, TxRecord, Wallet, WalletError};
-use super::{encrypted, plain};
+use super::{encrypted, no_data_dir, plain};
 
 const CHAIN: ChainId = ChainId::from_bytes([1; 32]);
 const OTHER_CHAIN: ChainId = ChainId::from_bytes([2; 32]);
@@ -78,13 +78,13 @@ fn restoring_a_backup_keeps_a_newer_history() {
 }
 
 #[test]
-fn restoring_a_backup_keeps_the_history_of_a_moved_wallet() {
+fn no_backup_is_restored_beside_the_history_of_a_moved_wallet() {
     let ((_dir, moved), (_other_dir, other)) = (plain(), plain());
     append(&moved, CHAIN, 1);
     append(&other, CHAIN, 3);
     fs::remove_file(moved.path()).expect("the file exists");
-    let restored = Wallet::restore_file(moved.path(), no_data_dir(), other.path()).expect("vacant");
-    assert_eq!(read(&restored, CHAIN), [record(3)]);
+    let restored = Wallet::restore_file(moved.path(), no_data_dir(), other.path());
+    assert!(matches!(restored, Err(WalletError::Leftovers { .. })));
     assert_eq!(read(&moved, CHAIN), [record(1)]);
 }
 

@@ -57,7 +57,7 @@ fn v1_file_is_upgraded_by_its_first_write() {
     assert_eq!(wallet.format_version(), 1);
     let first = wallet.addresses(COIN_TYPE)[0].hash;
     assert_eq!(fs::read_to_string(&path).expect("read"), FIRST_FILE);
-    wallet.new_address(COIN_TYPE).expect("new");
+    wallet.draw(COIN_TYPE).expect("new");
     wallet.set_label(&[first], "rent").expect("label");
     let again = Wallet::open(&path).expect("the latest version");
     assert_eq!(again.format_version(), 4);
@@ -75,8 +75,8 @@ fn two_handles_reveal_distinct_imported_addresses() {
     let mut other = Wallet::open(one.path()).expect("open");
     let mut made = Vec::new();
     for _ in 0..3 {
-        made.push(one.new_address(COIN_TYPE).expect("new"));
-        made.push(other.new_address(COIN_TYPE).expect("new"));
+        made.push(one.draw(COIN_TYPE).expect("new"));
+        made.push(other.draw(COIN_TYPE).expect("new"));
     }
     assert_eq!(made, ranged(true).hashes(0, 6));
 }
@@ -153,7 +153,7 @@ fn watch_only_wallet_derives_addresses_but_cannot_sign() {
     let mut wallet = Wallet::create_watch_only(&path, 0).expect("create");
     assert!(!wallet.is_locked() && !wallet.has_private_keys() && !wallet.is_encrypted());
     assert!(matches!(
-        wallet.new_address(COIN_TYPE),
+        wallet.draw(COIN_TYPE),
         Err(WalletError::NoActiveDescriptor)
     ));
     assert!(matches!(
@@ -171,7 +171,7 @@ fn watch_only_wallet_derives_addresses_but_cannot_sign() {
         .expect("import");
     let hashes = ranged(false).hashes(0, 100);
     for hash in &hashes[..15] {
-        assert_eq!(wallet.new_address(COIN_TYPE).expect("active"), *hash);
+        assert_eq!(wallet.draw(COIN_TYPE).expect("active"), *hash);
     }
     let listed: Vec<_> = wallet
         .addresses(COIN_TYPE)
@@ -241,12 +241,10 @@ fn a_long_range_is_imported_in_steps() {
 fn payment_to_lookahead_reveals_addresses() {
     let (_dir, path) = temp_wallet_path();
     let mut all = Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
-    let made: Vec<_> = (0..45)
-        .map(|_| all.new_address(COIN_TYPE).expect("new"))
-        .collect();
+    let made: Vec<_> = (0..45).map(|_| all.draw(COIN_TYPE).expect("new")).collect();
     let (_dir, path) = temp_wallet_path();
     let mut copy = Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
-    assert_eq!(copy.new_address(COIN_TYPE).expect("new"), made[0]);
+    assert_eq!(copy.draw(COIN_TYPE).expect("new"), made[0]);
     let lookahead = copy.unrevealed(COIN_TYPE, GAP_LIMIT, None);
     assert_eq!(
         lookahead.len(),
@@ -304,10 +302,7 @@ fn discovery_extends_imported_range_in_one_pass() {
         .discover_imported(COIN_TYPE, |hash| used.contains(hash))
         .expect("written");
     assert_eq!(wallet.address_ranges(COIN_TYPE).imports, [(0, 321)]);
-    assert_eq!(
-        wallet.new_address(COIN_TYPE).expect("active"),
-        hashes[last + 1]
-    );
+    assert_eq!(wallet.draw(COIN_TYPE).expect("active"), hashes[last + 1]);
     let since = wallet.imported_since(COIN_TYPE, &before).expect("the same");
     assert_eq!(since, hashes[30..322]);
     assert_eq!(
@@ -319,7 +314,7 @@ fn discovery_extends_imported_range_in_one_pass() {
 #[test]
 fn backups_are_complete_and_never_overwrite() {
     for (dir, mut wallet) in [plain(), encrypted()] {
-        let hash = wallet.new_address(COIN_TYPE).expect("new");
+        let hash = wallet.draw(COIN_TYPE).expect("new");
         let copy = dir.path().join("copy.json");
         wallet.back_up(&copy).expect("written");
         assert!(matches!(

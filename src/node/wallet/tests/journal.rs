@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 
 use quarry_core::primitives::{Amount, ChainId, OutPoint, PubkeyHash, Txid};
 
+use super::super::persist::journal::write_line;
 use super::super::testing::transaction;
-use super::super::{Branch, Outgoing, PaymentId, Wallet, WalletError};
-use super::{COIN_TYPE, encrypted, plain};
+use super::super::{Branch, LOOKAHEAD, Outgoing, PaymentId, Wallet, WalletError, wallet_file};
+use super::{COIN_TYPE, cheap, encrypted, no_data_dir, plain, temp_wallet_path};
 
 const CHAIN: ChainId = ChainId::from_bytes([1; 32]);
 
@@ -154,7 +155,7 @@ fn torn_write_leaves_a_payment_with_its_key_or_neither() {
 }
 
 #[test]
-fn key_outlasts_pruning_and_a_backup_but_not_a_rejection_or_a_rollback() {
+fn key_outlasts_pruning_a_backup_and_a_rollback_but_not_a_rejection() {
     let (dir, mut wallet) = plain();
     record_keyed(&mut wallet, 1);
     record_keyed(&mut wallet, 2);
@@ -175,25 +176,53 @@ fn key_outlasts_pruning_and_a_backup_but_not_a_rejection_or_a_rollback() {
             .is_none()
     );
     record_keyed(&mut wallet, 3);
-    wallet.roll_back(&CHAIN, Some(&saved), false).unwrap();
-    assert_eq!(
-        ["1", "3"].map(|id| has_key(wallet.path(), id)),
-        [true, false]
-    );
+    for forgets_ids in [false, true] {
+        wallet.roll_back(&CHAIN, Some(&saved), forgets_ids).unwrap();
+        let kept = ["1", "3"].map(|id| has_key(wallet.path(), id));
+        assert_eq!(kept, [true, !forgets_ids]);
+    }
 }
 
 #[test]
-fn resets_leave_one_record_of_a_key_that_is_used_again() {
+fn key_that_version_3_has_freed_counts_as_used() {
     let (_dir, mut wallet) = plain();
-    let mut run_and_reset = || {
-        record_keyed(&mut wallet, 1);
-        assert_eq!(wallet.count_ids_since(CHAIN, None), 1);
-        wallet.start_over(CHAIN).unwrap();
-        assert_eq!(wallet.count_ids_since(CHAIN, None), 0);
-        assert!(has_key(wallet.path(), "1"));
-        fs::read_to_string(journal_of(&wallet)).unwrap()
+    record_keyed(&mut wallet, 1);
+    let key = wallet.payment_ids().get(CHAIN, "1").unwrap().clone();
+    let mut bytes = Vec::new();
+    let freed = serde_json::json!({ "freed": key });
+    write_line(&mut bytes, &wallet.file.id, &freed);
+    fs::write(journal_of(&wallet), &bytes).unwrap();
+    assert!(has_key(wallet.path(), "1"));
+
+    // That release could then pay with the key again. Its latest payment counts.
+    let again = PaymentId {
+        txid: sent(2).txid,
+        ..key
     };
-    assert_eq!(run_and_reset(), run_and_reset());
+    let mut keyed = serde_json::json!({ "keyed": { "key": again } });
+    keyed["keyed"]["key"]["lone_node"] = 1.into();
+    write_line(&mut bytes, &wallet.file.id, &keyed);
+    fs::write(journal_of(&wallet), &bytes).unwrap();
+    let wallet = Wallet::open(wallet.path()).unwrap();
+    assert!(wallet.payment_ids().iter().eq([&again]));
+}
+
+/// The backup and the phrase are older than the payment.
+#[test]
+fn restored_wallet_keeps_the_keys_that_the_data_directory_has() {
+    let (dir, mut wallet) = plain();
+    let (elsewhere, copy) = temp_wallet_path();
+    wallet.back_up(&copy).unwrap();
+    record_keyed(&mut wallet, 1);
+    let phrase = wallet.recovery_phrase().unwrap();
+    let [from_file, from_phrase] = ["a", "b"].map(|it| wallet_file(dir.path(), it).unwrap());
+    fs::remove_file(wallet.path()).unwrap();
+    Wallet::restore_file(&from_file, dir.path(), &copy).unwrap();
+    Wallet::restore(&from_phrase, dir.path(), &phrase, None, cheap()).unwrap();
+    Wallet::restore_file(wallet.path(), elsewhere.path(), &copy).unwrap();
+    for path in [&from_file, &from_phrase, wallet.path()] {
+        assert!(has_key(path, "1"), "{path:?}");
+    }
 }
 
 /// Each payment first reveals a change address, which can trigger a rewrite that prunes nothing.
@@ -204,7 +233,7 @@ fn resets_leave_one_record_of_a_key_that_is_used_again() {
 fn settled_txs_are_pruned_when_address_triggers_compaction() {
     let (_dir, mut wallet) = plain();
     for number in 0..20 {
-        wallet.new_change_address(COIN_TYPE).expect("writable");
+        wallet.draw_change(COIN_TYPE).expect("writable");
         let to = vec![(PubkeyHash::ZERO, 1_000); 2_500];
         let payment = Outgoing::new(transaction(&[OutPoint::NULL], to, number), 9);
         let recorded = wallet.record_outgoing(CHAIN, &[payment], None, |_| true);
@@ -228,14 +257,14 @@ fn settled_txs_are_pruned_when_address_triggers_compaction() {
 #[test]
 fn addresses_are_journaled_and_never_repeated() {
     for (dir, mut one) in [plain(), encrypted()] {
-        let mut made = vec![one.new_change_address(COIN_TYPE).expect("unlocked")];
+        let mut made = vec![one.draw_change(COIN_TYPE).expect("unlocked")];
         let keys = fs::read(one.path()).expect("readable");
         let mut other = Wallet::open(one.path()).expect("open");
         for _ in 0..10 {
-            made.push(one.new_change_address(COIN_TYPE).expect("writable"));
-            made.push(other.new_change_address(COIN_TYPE).expect("writable"));
-            made.push(one.new_address(COIN_TYPE).expect("writable"));
-            made.push(other.new_address(COIN_TYPE).expect("writable"));
+            made.push(one.draw_change(COIN_TYPE).expect("writable"));
+            made.push(other.draw_change(COIN_TYPE).expect("writable"));
+            made.push(one.draw(COIN_TYPE).expect("writable"));
+            made.push(other.draw(COIN_TYPE).expect("writable"));
         }
         assert_eq!(fs::read(one.path()).expect("readable"), keys);
         let listed = |path: &Path| -> Vec<PubkeyHash> {
@@ -251,9 +280,9 @@ fn addresses_are_journaled_and_never_repeated() {
         Wallet::restore_file(&restored, no_data_dir(), &copy).expect("the path is vacant");
         assert_eq!(listed(&restored), made);
 
-        made.push(one.new_address(COIN_TYPE).expect("writable"));
+        made.push(one.draw(COIN_TYPE).expect("writable"));
         assert_ne!(fs::read(one.path()).expect("readable"), keys);
-        made.push(other.new_address(COIN_TYPE).expect("writable"));
+        made.push(other.draw(COIN_TYPE).expect("writable"));
         assert_eq!(listed(one.path()), made);
         // If an older wallet file is restored, the journal supplies the missing addresses.
         let file = fs::read(one.path()).expect("readable");
@@ -285,7 +314,7 @@ fn change_gap_grows_and_covers_lost_journal() {
     let keys = fs::read(&path).expect("readable");
     let mut in_journal = Vec::new();
     for _ in 0..100 {
-        let new = wallet.new_change_address(COIN_TYPE).expect("writable");
+        let new = wallet.draw_change(COIN_TYPE).expect("writable");
         if fs::read(&path).expect("readable") != keys {
             break;
         }
@@ -298,9 +327,18 @@ fn change_gap_grows_and_covers_lost_journal() {
     fs::remove_file(journal_of(&wallet)).expect("the file exists");
     let mut alone = Wallet::open(&path).expect("open");
     let is_paid = |hash: &PubkeyHash| *hash == in_journal[49];
-    let missing = |wallet: &Wallet| wallet.undiscovered(COIN_TYPE, is_paid).expect("derived");
+    let missing = |wallet: &Wallet| {
+        wallet
+            .undiscovered(COIN_TYPE, LOOKAHEAD, is_paid)
+            .expect("derived")
+    };
     assert_eq!(missing(&alone), [in_journal[49]]);
-    assert_eq!(alone.discover(COIN_TYPE, is_paid).expect("writable"), 50);
+    assert_eq!(
+        alone
+            .discover(COIN_TYPE, LOOKAHEAD, is_paid)
+            .expect("writable"),
+        50
+    );
     assert!(missing(&alone).is_empty());
 }
 
@@ -358,10 +396,33 @@ fn corrupt_and_foreign_journal_lines_are_skipped() {
     let again = Wallet::open(wallet.path()).expect("open");
     assert_eq!(ids(&again), [sent(0).txid, sent(2).txid]);
 
-    // A different wallet at the same path ignores the old journal's entries.
-    fs::remove_file(wallet.path()).expect("the file exists");
-    let other = Wallet::create(wallet.path(), None).expect("vacant");
-    assert!(ids(&other).is_empty());
+    let (_other_dir, mut other) = plain();
+    record(&mut other, sent(3));
+    fs::copy(&log, journal_of(&other)).expect("writable");
+    assert!(ids(&Wallet::open(other.path()).expect("open")).is_empty());
+}
+
+#[test]
+fn no_wallet_is_put_beside_the_journal_of_another() {
+    let ((_dir, mut moved), (_other_dir, mut other)) = (plain(), plain());
+    record_keyed(&mut moved, 1);
+    let (path, journal) = (moved.path(), fs::read(journal_of(&moved)).unwrap());
+    fs::remove_file(path).unwrap();
+    let phrase = other.recovery_phrase().unwrap();
+    for result in [
+        Wallet::create(path, None).map(drop),
+        Wallet::create_watch_only(path, 0).map(drop),
+        Wallet::restore(path, no_data_dir(), &phrase, None, cheap()).map(drop),
+        Wallet::restore_file(path, no_data_dir(), other.path()).map(drop),
+        other.back_up(path),
+    ] {
+        assert!(
+            matches!(result, Err(WalletError::Leftovers { .. })),
+            "{result:?}"
+        );
+    }
+    assert!(!path.exists());
+    assert_eq!(fs::read(journal_of(&moved)).unwrap(), journal);
 }
 
 /// Covers scenario W9.

@@ -11,10 +11,10 @@ use crate::wallet::{Branch, GAP_LIMIT, LOOKAHEAD, PhraseError, WalletError};
 fn a_reopened_wallet_is_the_same_wallet() {
     for (_dir, mut wallet) in [plain(), encrypted()] {
         let made: Vec<_> = (0..3)
-            .map(|_| wallet.new_address(COIN_TYPE).expect("new"))
+            .map(|_| wallet.draw(COIN_TYPE).expect("new"))
             .collect();
-        let change = wallet.new_change_address(COIN_TYPE).expect("new");
-        let other_network = wallet.new_address(0).expect("new");
+        let change = wallet.draw_change(COIN_TYPE).expect("new");
+        let other_network = wallet.draw(0).expect("new");
         let mut again = Wallet::open(wallet.path()).expect("open");
         assert_eq!(again.addresses(COIN_TYPE), wallet.addresses(COIN_TYPE));
         assert_eq!(again.addresses(0).len(), 1);
@@ -43,9 +43,9 @@ fn a_reopened_wallet_is_the_same_wallet() {
 #[test]
 fn addresses_are_listed_in_reveal_order_with_paths() {
     let (_dir, mut wallet) = plain();
-    let first = wallet.new_address(COIN_TYPE).expect("new");
-    let change = wallet.new_change_address(COIN_TYPE).expect("new");
-    let second = wallet.new_address(COIN_TYPE).expect("new");
+    let first = wallet.draw(COIN_TYPE).expect("new");
+    let change = wallet.draw_change(COIN_TYPE).expect("new");
+    let second = wallet.draw(COIN_TYPE).expect("new");
     let list = wallet.addresses(COIN_TYPE);
     let found: Vec<_> = list
         .iter()
@@ -69,11 +69,11 @@ fn addresses_are_listed_in_reveal_order_with_paths() {
 #[test]
 fn locked_wallet_derives_addresses_for_existing_accounts() {
     let (_dir, mut wallet) = encrypted();
-    let before = wallet.new_address(COIN_TYPE).expect("new");
+    let before = wallet.draw(COIN_TYPE).expect("new");
     wallet.lock().expect("lock");
-    let locked = wallet.new_address(COIN_TYPE).expect("new while locked");
+    let locked = wallet.draw(COIN_TYPE).expect("new while locked");
     assert_ne!(locked, before);
-    let error = wallet.new_address(0).expect_err("unknown network");
+    let error = wallet.draw(0).expect_err("unknown network");
     assert!(matches!(
         error,
         WalletError::LockedForNewNetwork { coin_type: 0 }
@@ -132,7 +132,7 @@ fn default_kdf_params_are_stored_and_unlock() {
 #[test]
 fn the_passphrase_can_be_set_changed_and_removed() {
     let (_dir, mut wallet) = plain();
-    let hash = wallet.new_address(COIN_TYPE).expect("new");
+    let hash = wallet.draw(COIN_TYPE).expect("new");
     let phrase = wallet.recovery_phrase().expect("plain");
     let text = |wallet: &Wallet| fs::read_to_string(wallet.path()).expect("read");
     assert!(text(&wallet).contains(phrase.as_str()));
@@ -181,10 +181,10 @@ fn another_process_finds_a_changed_passphrase_and_locks() {
     assert!(!two.is_locked());
     one.set_passphrase(Some("p"), cheap(), no_data_dir())
         .expect("set");
-    one.new_address(COIN_TYPE).expect("new");
+    one.draw(COIN_TYPE).expect("new");
     two.refresh().expect("refresh");
     assert!(two.is_locked());
-    two.new_address(COIN_TYPE).expect("new while locked");
+    two.draw(COIN_TYPE).expect("new while locked");
     two.unlock("p").expect("unlock");
     one.set_passphrase(None, cheap(), no_data_dir())
         .expect("remove");
@@ -233,7 +233,7 @@ fn failed_creation_leaves_no_file() {
 fn phrase_restores_standard_bip44_addresses() {
     let (_dir, path) = temp_wallet_path();
     let mut wallet = Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
-    let hash = wallet.new_address(1).expect("new");
+    let hash = wallet.draw(1).expect("new");
     assert_eq!(
         Address::new(hash, 0x6f).to_string(),
         "mkpZhYtJu2r87Js3pDiWJDmPte2NRZ8bJV"
@@ -264,24 +264,28 @@ fn discovery_bridges_gaps_below_the_limit() {
         let (_dir, path) = temp_wallet_path();
         let mut old =
             Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
-        let mut addresses = vec![old.new_address(COIN_TYPE).expect("new")];
+        let mut addresses = vec![old.draw(COIN_TYPE).expect("new")];
         let account = old.file.account(COIN_TYPE).expect("an account");
         let next = account.hashes_in(Branch::External, 1..unused + 2);
         addresses.extend(next.expect("derived"));
         let used = [addresses[0], addresses[addresses.len() - 1]];
-        let change = old.new_change_address(COIN_TYPE).expect("new");
+        let change = old.draw_change(COIN_TYPE).expect("new");
 
         let (_dir, path) = temp_wallet_path();
         let mut restored =
             Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
         let count = restored
-            .discover(COIN_TYPE, |hash| used.contains(hash) || *hash == change)
+            .discover(COIN_TYPE, crate::wallet::LOOKAHEAD, |hash| {
+                used.contains(hash) || *hash == change
+            })
             .expect("discover");
         assert!(restored.owns(&used[0]) && restored.owns(&change));
         assert_eq!(restored.owns(&used[1]), found, "{unused} unused in between");
         assert_eq!(count, if found { addresses.len() + 1 } else { 2 });
         let again = restored
-            .discover(COIN_TYPE, |hash| used.contains(hash))
+            .discover(COIN_TYPE, crate::wallet::LOOKAHEAD, |hash| {
+                used.contains(hash)
+            })
             .expect("discover");
         assert_eq!(restored.owns(&used[1]), found || again > 0);
     }
@@ -290,7 +294,7 @@ fn discovery_bridges_gaps_below_the_limit() {
 #[test]
 fn debug_output_contains_no_secrets() {
     for (_dir, mut wallet) in [plain(), encrypted()] {
-        wallet.new_address(COIN_TYPE).expect("new");
+        wallet.draw(COIN_TYPE).expect("new");
         let phrase = wallet.recovery_phrase().expect("unlocked");
         let shown = format!("{wallet:?} {:?}", wallet.file);
         for word in phrase.split(' ') {

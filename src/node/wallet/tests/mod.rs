@@ -6,6 +6,7 @@ mod history;
 mod imports;
 mod journal;
 mod lifecycle;
+mod networks;
 mod spend;
 mod tampering;
 mod tx_store;

@@ -83,9 +83,9 @@ fn assert_valid(signed: &SignedTransaction, from: &[WalletCoin]) {
 #[test]
 fn signs_every_input_with_its_own_key() {
     for (_dir, mut wallet) in [plain(), encrypted()] {
-        let one = wallet.new_address(COIN_TYPE).expect("new");
-        let two = wallet.new_change_address(COIN_TYPE).expect("new");
-        let three = wallet.new_address(0).expect("new");
+        let one = wallet.draw(COIN_TYPE).expect("new");
+        let two = wallet.draw_change(COIN_TYPE).expect("new");
+        let three = wallet.draw(0).expect("new");
         let from = vec![
             coin_of(one, 1, 10 * COIN),
             coin_of(two, 2, 20 * COIN),
@@ -119,7 +119,7 @@ fn signs_every_input_with_its_own_key() {
 #[test]
 fn can_send_entire_balance_but_no_more() {
     let (_dir, mut wallet) = plain();
-    let hash = wallet.new_address(COIN_TYPE).expect("new");
+    let hash = wallet.draw(COIN_TYPE).expect("new");
     let from = vec![coin_of(hash, 1, 50 * COIN)];
     let error = pay(&wallet, &payment(from.clone(), 51 * COIN)).expect_err("insufficient funds");
     assert_eq!(
@@ -138,7 +138,7 @@ fn can_send_entire_balance_but_no_more() {
 #[test]
 fn invalid_payments_get_specific_errors() {
     let (_dir, mut wallet) = plain();
-    let hash = wallet.new_address(COIN_TYPE).expect("new");
+    let hash = wallet.draw(COIN_TYPE).expect("new");
     let from = vec![coin_of(hash, 1, 50 * COIN)];
     let rejected = |request: &Payment| pay(&wallet, request).expect_err("must be rejected");
 
@@ -163,7 +163,7 @@ fn invalid_payments_get_specific_errors() {
 #[test]
 fn reported_fee_equals_inputs_minus_outputs() {
     let (_dir, mut wallet) = plain();
-    let hash = wallet.new_address(COIN_TYPE).expect("new");
+    let hash = wallet.draw(COIN_TYPE).expect("new");
     let from = vec![coin_of(hash, 1, COIN)];
     for (rest, fee_rate) in [(0, 0), (100, 0), (0, 7), (100, 7), (DUST_LIMIT, 7)] {
         let request = Payment {
@@ -203,7 +203,7 @@ fn recipient_amount_may_be_below_dust_limit() {
 #[test]
 fn absurd_fee_requires_override() {
     let (_dir, mut wallet) = plain();
-    let hash = wallet.new_address(COIN_TYPE).expect("new");
+    let hash = wallet.draw(COIN_TYPE).expect("new");
     let from = vec![coin_of(hash, 1, 50 * COIN)];
     let with_rate = |units, fee_rate| Payment {
         fee_rate: FeeRate::per_byte(fee_rate),
@@ -239,7 +239,7 @@ fn absurd_fee_requires_override() {
 #[test]
 fn locked_wallet_cannot_sign() {
     let (_dir, mut wallet) = encrypted();
-    let hash = wallet.new_address(COIN_TYPE).expect("new");
+    let hash = wallet.draw(COIN_TYPE).expect("new");
     let request = payment(vec![coin_of(hash, 1, COIN)], COIN);
     wallet.lock().expect("lock");
     let error = pay(&wallet, &request).expect_err("locked");
@@ -252,8 +252,8 @@ fn locked_wallet_cannot_sign() {
 #[test]
 fn a_key_of_another_address_is_not_used() {
     let (_dir, mut wallet) = plain();
-    let one = wallet.new_address(COIN_TYPE).expect("new");
-    let two = wallet.new_address(COIN_TYPE).expect("new");
+    let one = wallet.draw(COIN_TYPE).expect("new");
+    let two = wallet.draw(COIN_TYPE).expect("new");
     let request = payment(vec![coin_of(one, 1, COIN)], COIN);
     let result = sign_prepared(
         &ChainSpec::regtest(),
@@ -273,7 +273,7 @@ proptest! {
     ) {
         let (_dir, path) = temp_wallet_path();
         let mut wallet = Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
-        let hash = wallet.new_address(COIN_TYPE).expect("new");
+        let hash = wallet.draw(COIN_TYPE).expect("new");
         let from: Vec<_> =
             (1_u8..).zip(&values).map(|(tag, units)| coin_of(hash, tag, *units)).collect();
         let units = (values.iter().sum::<u64>() / 100 * share).max(1);

@@ -13,8 +13,8 @@ use crate::wallet::{Branch, WalletError};
 fn kinds() -> [(TempDir, Wallet); 2] {
     let mut kinds = [plain(), encrypted()];
     for (_, wallet) in &mut kinds {
-        wallet.new_address(COIN_TYPE).expect("new");
-        wallet.new_change_address(COIN_TYPE).expect("new");
+        wallet.draw(COIN_TYPE).expect("new");
+        wallet.draw_change(COIN_TYPE).expect("new");
     }
     kinds
 }
@@ -163,7 +163,7 @@ fn a_forged_header_does_not_unlock() {
 #[test]
 fn foreign_addresses_and_keys_are_found_at_unlocking() {
     let (_other_dir, mut other) = plain();
-    let theirs = other.new_address(COIN_TYPE).expect("new");
+    let theirs = other.draw(COIN_TYPE).expect("new");
     let their_file = fs::read_to_string(other.path()).expect("read");
     let xpub_of = |text: &str| -> String {
         let line = text
@@ -175,7 +175,7 @@ fn foreign_addresses_and_keys_are_found_at_unlocking() {
 
     for forged_key in [false, true] {
         let (_dir, mut wallet) = encrypted();
-        let ours = wallet.new_address(COIN_TYPE).expect("new");
+        let ours = wallet.draw(COIN_TYPE).expect("new");
         forge(&wallet, |text| {
             if forged_key {
                 text.replace(&xpub_of(&text), &xpub_of(&their_file))
@@ -194,9 +194,9 @@ fn foreign_addresses_and_keys_are_found_at_unlocking() {
 #[test]
 fn a_foreign_address_is_found_by_an_unlocked_wallet() {
     let (_other_dir, mut other) = plain();
-    let theirs = other.new_address(COIN_TYPE).expect("new");
+    let theirs = other.draw(COIN_TYPE).expect("new");
     for (_dir, mut wallet) in [plain(), encrypted()] {
-        wallet.new_address(COIN_TYPE).expect("new");
+        wallet.draw(COIN_TYPE).expect("new");
         let mut writer = Wallet::open(wallet.path()).expect("open");
         let ours = writer
             .next_address(COIN_TYPE, Branch::External)
@@ -204,7 +204,7 @@ fn a_foreign_address_is_found_by_an_unlocked_wallet() {
         forge(&wallet, |text| {
             text.replace(&ours.to_string(), &theirs.to_string())
         });
-        let error = wallet.new_address(COIN_TYPE).expect_err("must be rejected");
+        let error = wallet.draw(COIN_TYPE).expect_err("must be rejected");
         assert!(error.to_string().contains("do not derive from"), "{error}");
         assert!(!wallet.owns(&theirs));
     }
@@ -213,7 +213,7 @@ fn a_foreign_address_is_found_by_an_unlocked_wallet() {
 #[test]
 fn inconsistent_address_lists_are_rejected() {
     let (_dir, mut wallet) = plain();
-    let one = wallet.new_address(COIN_TYPE).expect("new");
+    let one = wallet.draw(COIN_TYPE).expect("new");
     let two = wallet
         .next_address(COIN_TYPE, Branch::External)
         .expect("new");
@@ -280,7 +280,7 @@ fn symlink_or_loose_permissions_are_rejected() {
     assert!(matches!(error, WalletError::WrongMode { mode: 0o644, .. }));
     assert!(error.to_string().contains("chmod 600"), "{error}");
     assert!(matches!(
-        wallet.new_address(COIN_TYPE),
+        wallet.draw(COIN_TYPE),
         Err(WalletError::WrongMode { .. })
     ));
 }
@@ -292,13 +292,13 @@ fn a_wallet_swapped_or_removed_while_open_is_noticed() {
     let other_bytes = fs::read(other.path()).expect("read");
     fs::write(wallet.path(), &other_bytes).expect("write");
     assert!(matches!(
-        wallet.new_address(COIN_TYPE),
+        wallet.draw(COIN_TYPE),
         Err(WalletError::Replaced { .. })
     ));
     assert_eq!(fs::read(wallet.path()).expect("read"), other_bytes);
     fs::remove_file(wallet.path()).expect("remove");
     assert!(matches!(
-        wallet.new_address(COIN_TYPE),
+        wallet.draw(COIN_TYPE),
         Err(WalletError::NotFound { .. })
     ));
     assert!(!wallet.path().exists(), "never made again by itself");

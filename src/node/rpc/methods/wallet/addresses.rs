@@ -13,8 +13,8 @@ use crate::rpc::json::amount::amount;
 use crate::rpc::results::{DecimalAmount, GetAddressBalance};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::wallet::{
-    self, AddressCoins, BalanceContext, Balances, Descriptor, OwnedAddress, TxStore, Wallet,
-    check_label,
+    self, AddressCoins, BalanceContext, Balances, Branch, Descriptor, OwnedAddress, TxStore,
+    Wallet, check_label,
 };
 use crate::wallet_service::OpenWallet;
 use crate::wallet_service::addresses::{groupings, labelled};
@@ -180,10 +180,15 @@ pub(crate) fn checked_label(label: &str) -> Result<&str, RpcError> {
 fn getnewaddress(call: &Call<'_>) -> RpcResult {
     let label = label(call)?;
     check_type(call)?;
-    let coin_type = call.context.spec().coin_type;
+    let (chain, coin_type) = (
+        call.context.spec().chain_id(),
+        call.context.spec().coin_type,
+    );
     // Sync first, so that an address already used by another copy of the wallet is skipped.
     let hash = call.wallet()?.with_synced(|open| {
-        let hash = open.wallet.new_address(coin_type)?;
+        let hash = open
+            .wallet
+            .new_address(chain, coin_type, Branch::External)?;
         if !label.is_empty() {
             open.wallet.set_label(&[hash], label)?;
         }
@@ -194,8 +199,13 @@ fn getnewaddress(call: &Call<'_>) -> RpcResult {
 
 fn getrawchangeaddress(call: &Call<'_>) -> RpcResult {
     check_type(call)?;
-    let coin_type = call.context.spec().coin_type;
-    let new = |open: &mut OpenWallet<'_>| Ok(open.wallet.new_change_address(coin_type)?);
+    let (chain, coin_type) = (
+        call.context.spec().chain_id(),
+        call.context.spec().coin_type,
+    );
+    let new = |open: &mut OpenWallet<'_>| {
+        Ok(open.wallet.new_address(chain, coin_type, Branch::Change)?)
+    };
     let hash = call.wallet()?.with_synced(new)?;
     Ok(json!(call.context.address(hash)))
 }

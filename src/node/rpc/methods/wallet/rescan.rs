@@ -4,6 +4,7 @@ use serde_json::json;
 
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
+use crate::wallet_service::LoadedWallet;
 
 pub(crate) const RESCANBLOCKCHAIN: Method = Method {
     name: "rescanblockchain",
@@ -15,7 +16,7 @@ pub(crate) const RESCANBLOCKCHAIN: Method = Method {
             "The last block to scan (default: the tip)",
         ),
     ],
-    description: "Reads the blocks that involve the wallet's addresses again, and adds any missing transactions. This is rarely needed, because loading a wallet or importing a descriptor scans the whole chain.",
+    description: "Reads the blocks that involve the wallet's addresses again, and adds any missing transactions. For the whole chain, it also searches past 50,000 unused addresses. This is rarely needed, because loading a wallet or importing a descriptor scans the whole chain.",
     result: "{\"start_height\": n, \"stop_height\": n} (object)",
     run: rescanblockchain,
 };
@@ -42,7 +43,8 @@ fn rescanblockchain(call: &Call<'_>) -> RpcResult {
         ));
     }
     let part = Some(start..=stop).filter(|heights| *heights != (0..=tip));
-    if !call.wallet()?.loaded.rescan(&call.wallet_context(), part)? {
+    let rescan = |wallet: &LoadedWallet| wallet.rescan(&call.wallet_context(), part);
+    if !call.context.wallet.with_any(call.wallet, rescan)?? {
         return Err(RpcError::new(code::MISC_ERROR, "Rescan aborted."));
     }
     Ok(json!({ "start_height": start, "stop_height": stop }))

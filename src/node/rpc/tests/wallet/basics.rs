@@ -237,7 +237,7 @@ fn a_locked_wallet_receives_and_does_not_pay() {
         0,
     )
     .expect("new wallet file");
-    made.new_address(1).expect("unlocked wallet");
+    made.draw(1).expect("unlocked wallet");
     drop(made);
     let mine = node.call("getnewaddress", json!([]));
     generate(&node, 2, &mine);

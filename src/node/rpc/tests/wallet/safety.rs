@@ -233,7 +233,7 @@ fn restored_phrase_finds_change_beyond_a_gap_before_and_after_its_first_sync() {
     };
     restore("early");
     assert_eq!(node.balance_text("early"), "50.00000000");
-    let gap = (0..300).map(|_| original.new_change_address(1).expect("writable"));
+    let gap = (0..300).map(|_| original.draw_change(1).expect("writable"));
     let change = node.context.address(gap.last().expect("addresses"));
     let params = json!({ "outputs": { EXTERNAL: 10 }, "options": { "change_address": change } });
     node.wallet_call("", "send", params);

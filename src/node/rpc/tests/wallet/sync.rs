@@ -336,7 +336,7 @@ fn restore_finds_change_after_many_unsent_transactions() {
         crate::wallet::KdfParams::DEFAULT,
     )
     .expect("writable directory");
-    restored.new_address(1).expect("writable directory");
+    restored.draw(1).expect("writable directory");
     node.call("loadwallet", json!(["again"]));
     let balance = |wallet| {
         node.wallet_call(wallet, "getbalance", json!([]))
@@ -358,13 +358,13 @@ fn unconfirmed_change_is_found_without_the_journal() {
     // No receiving address is used, and 2,000 change addresses are. The journal then holds up to 31
     // new ones.
     let mut asked = 0;
-    let found = large.discover(1, |_| {
+    let found = large.discover(1, crate::wallet::LOOKAHEAD, |_| {
         asked += 1;
         (LOOKAHEAD + 1..=LOOKAHEAD + 2_000).contains(&asked)
     });
     assert_eq!(found.expect("writable directory"), 2_000);
     let new: Vec<_> = (0..30)
-        .map(|_| large.new_change_address(1).expect("address recorded"))
+        .map(|_| large.draw_change(1).expect("address recorded"))
         .collect();
     std::fs::remove_file(dir.join("large.json.sent")).expect("file exists");
     node.wallet_call(
