@@ -241,7 +241,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         files.push((name.to_owned(), sealed.replacen(from, to, 1)));
     }
     for (name, from, to) in [
-        ("version", "\"version\": 4", "\"version\": 2"),
+        ("version", "\"version\": 1", "\"version\": 2"),
         ("index", "\"index\": 1", "\"index\": 2"),
         ("foreign-id", "\"id\": \"", "\"id\": \"00"),
         ("word", "abandon about", "abandon above"),

@@ -11,11 +11,12 @@
 //! | 3 | locked coins |
 //! | 4 | the public keys of imported hardened ranges |
 //!
-//! Each version only adds optional fields, so one type reads them all. A write stores the latest version.
+//! Each version only adds optional fields, so one type reads them all. The version follows from the
+//! content: it is the lowest that can hold it.
 //!
 //! # Invariants
 //! For every file that [`WalletFile::parse`] accepts:
-//! - The bytes are exactly those that its content renders to, including the checksum.
+//! - The bytes are exactly those that [`WalletFile::save`] would write, including the checksum.
 //! - Exactly one of `phrase` and `encryption` is present, or neither in a watch-only wallet.
 //! - The indexes of each branch run from 0 to its next index without gaps.
 //!
@@ -41,7 +42,7 @@ use crate::wallet::keychain::hd::{AccountKey, Branch, GAP_LIMIT, INDEX_END};
 
 /// The value of `format` in every version.
 const FORMAT: &str = "quarry-wallet";
-/// The format version that is written.
+/// The newest format version.
 pub(crate) const VERSION: u32 = 4;
 /// The version in the encryption's associated data. It is fixed, because all file versions encrypt
 /// the same data.
@@ -134,7 +135,7 @@ impl WalletFile {
     pub(crate) fn new(id: PubkeyHash, created: u64) -> Self {
         Self {
             format: FORMAT.to_owned(),
-            version: VERSION,
+            version: 1,
             created,
             id,
             phrase: None,
@@ -169,17 +170,30 @@ impl WalletFile {
 
     /// Updates the version and checksum, then atomically replaces the file that `lock` protects.
     pub(crate) fn save(&mut self, lock: &WriteLock) -> Result<FileHash, WalletError> {
-        self.version = VERSION;
-        self.put_checksum();
+        self.complete();
         lock.replace_with(|writer| self.write_to(writer))
     }
 
-    /// Returns the file's bytes, with a correct checksum.
+    /// Returns the bytes that [`save`](Self::save) would write.
     #[cfg(test)]
     pub(crate) fn render(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.for_each_chunk(|chunk| bytes.extend_from_slice(chunk));
         bytes
+    }
+
+    /// Sets the version and the checksum from the content.
+    fn complete(&mut self) {
+        self.version = if self.imports.iter().any(|it| !it.cache.is_empty()) {
+            VERSION
+        } else if !self.locked_coins.is_empty() {
+            3
+        } else if self.watch_only || !self.imports.is_empty() || !self.labels.is_empty() {
+            2
+        } else {
+            1
+        };
+        self.put_checksum();
     }
 
     fn put_checksum(&mut self) {
@@ -196,14 +210,14 @@ impl WalletFile {
         writer.write_all(b"\n")
     }
 
-    /// Passes the bytes of the file, in its own version, to a callback, in chunks.
+    /// Passes the bytes that [`save`](Self::save) would write to a callback, in chunks.
     fn for_each_chunk(&self, take: impl FnMut(&[u8])) {
         let mut whole = self.clone();
-        whole.put_checksum();
+        whole.complete();
         whole.write_to(CallbackWriter(take)).expect(ALWAYS_JSON);
     }
 
-    /// Returns whether the file consists of exactly `bytes`.
+    /// Returns whether [`save`](Self::save) would write exactly `bytes`.
     fn renders_as(&self, bytes: &[u8]) -> bool {
         let mut rest = Some(bytes);
         self.for_each_chunk(|chunk| rest = rest.and_then(|rest| rest.strip_prefix(chunk)));

@@ -43,7 +43,7 @@ fn single() -> (SecretKey, Descriptor) {
 const FIRST_FILE: &str = include_str!("wallet-v1.json");
 
 #[test]
-fn v1_file_is_upgraded_by_its_first_write() {
+fn v1_file_is_upgraded_only_when_needed() {
     use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().join("wallet.json");
@@ -58,9 +58,10 @@ fn v1_file_is_upgraded_by_its_first_write() {
     let first = wallet.addresses(COIN_TYPE)[0].hash;
     assert_eq!(fs::read_to_string(&path).expect("read"), FIRST_FILE);
     wallet.new_address(COIN_TYPE).expect("new");
+    assert_eq!(Wallet::open(&path).expect("open").format_version(), 1);
     wallet.set_label(&[first], "rent").expect("label");
-    let again = Wallet::open(&path).expect("the latest version");
-    assert_eq!(again.format_version(), 4);
+    let again = Wallet::open(&path).expect("the second version");
+    assert_eq!(again.format_version(), 2);
     assert_eq!(again.label(&first), Some("rent"));
     assert_eq!(again.addresses(COIN_TYPE), wallet.addresses(COIN_TYPE));
 }

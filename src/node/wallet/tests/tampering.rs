@@ -81,7 +81,7 @@ fn truncated_or_extended_file_is_rejected() {
 fn unsupported_files_get_specific_errors() {
     let (_dir, wallet) = plain();
     let good = fs::read_to_string(wallet.path()).expect("read");
-    let newer = good.replace("\"version\": 4", "\"version\": 5");
+    let newer = good.replace("\"version\": 1", "\"version\": 5");
     let other = good.replace("quarry-wallet", "other-wallet");
     for (text, part) in [
         (
