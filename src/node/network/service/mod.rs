@@ -800,8 +800,12 @@ impl Service {
     async fn shut_down(mut self) {
         self.transactions.flush(&mut self.ctx, Duration::MAX);
         self.ctx.tasks.abort_all();
-        // A write of the peers file cannot be aborted, and two concurrent writers would corrupt it.
+        // A write of the peers file that has begun goes on, and must end before the next. One that
+        // was still queued is lost, and is repeated.
         self.join_tasks().await;
+        if self.discovery.is_saving {
+            self.discovery.store.mark_changed();
+        }
         self.discovery.save(&mut self.ctx);
         self.join_tasks().await;
         log::debug!("network stopped");

@@ -170,6 +170,11 @@ impl PeerStore {
         self.bans.clear();
     }
 
+    /// Makes [`Self::take_changes`] return the content again, after a write that may be lost.
+    pub(crate) const fn mark_changed(&mut self) {
+        self.changed = true;
+    }
+
     /// Returns the path and content to write, if anything has changed since the last call.
     pub(crate) fn take_changes(&mut self) -> Option<(PathBuf, Vec<u8>)> {
         if !std::mem::take(&mut self.changed) {
