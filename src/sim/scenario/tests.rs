@@ -231,6 +231,8 @@ fn bad_override_is_named_instead_of_a_line() {
 fn errors_name_the_line_and_column() {
     let cases = [
         ("title = \"é\" ^x", "expected newline"),
+        ("title =^\u{a0}\"t\"", "the line has the character U+00A0"),
+        ("title = ^“t”", "the line has the character U+201C"),
         (
             "[[step]]\naction = 'pay'\nfrom = 1\nto = 2\namount = 1\nlabel = 'a'\n[[step]]\naction = 'pay'\nfrom = 2\nto = 1\namount = 1\ndouble_spend = ^'a'",
             "only node 1",
@@ -486,7 +488,6 @@ fn syntax_error_has_the_line_and_the_message_of_the_parser() {
         "latency = 100ms",
         "mining = False",
         "name = Zoë",
-        "name =\u{a0}\"a\"",
         "until = { metric = tips, min = 1 }",
     ] {
         let text = format!("[[node]]\r\n{typed}\r\n");

@@ -14,7 +14,15 @@ const MAX_KEY_BYTES: usize = 200;
 pub(super) fn parse(text: &str) -> Parsed<Spanned<DeValue<'_>>> {
     let table = DeTable::parse(text).map_err(|error| {
         let offset = text.floor_char_boundary(error.span().map_or(0, |span| span.start));
-        Problem::new(offset, error.message())
+        // A no-break space or a curly quotation mark looks like no mistake at all.
+        let mut rest = text[offset..].chars().take_while(|c| *c != '\n');
+        let hint = rest
+            .find(|c| !c.is_ascii() && !c.is_alphanumeric())
+            .map(|c| format!("; the line has the character U+{:04X}", u32::from(c)));
+        Problem::new(
+            offset,
+            error.message().to_owned() + &hint.unwrap_or_default(),
+        )
     })?;
     let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
     check(Cursor::root(&root), 0)?;
