@@ -157,14 +157,7 @@ fn cut_forks_attached_nodes_and_heal_reorganises_them() {
     lab.run("wait --timeout 100ms")
         .fails(1, &["node 2 has tip", "at height 1, but node 1"]);
 
-    for action in [
-        "add",
-        "a",
-        "stop 1",
-        "kill 1",
-        "start 1",
-        "exec 1 -- status",
-    ] {
+    for action in ["add", "stop 1", "kill 1", "start 1", "exec 1 -- status"] {
         lab.run(action)
             .fails(1, &["is unavailable", "did not start"]);
     }

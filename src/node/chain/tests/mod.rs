@@ -150,10 +150,14 @@ fn a_heavier_branch_wins_and_equal_work_does_not() {
                 format!("reorg {disconnected}/{connected}")
             }
             Event::Chain(ChainEvent::TipChanged { height, .. }) => format!("tip {height}"),
+            Event::BlockSeen(seen) => format!("seen {}", seen.height),
             other => format!("{other:?}"),
         });
     }
-    assert_eq!(names, ["-2", "-1", "+1", "+2", "+3", "reorg 2/3", "tip 3"]);
+    assert_eq!(
+        names,
+        ["seen 3", "-2", "-1", "+1", "+2", "+3", "reorg 2/3", "tip 3"]
+    );
 }
 
 /// The state after a reorg equals that of a node that only ever saw the winning branch.
