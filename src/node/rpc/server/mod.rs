@@ -331,14 +331,9 @@ mod tests {
         assert_eq!(name("/"), Ok(None));
         assert_eq!(name("/wallet/"), Ok(Some(String::new())));
         assert_eq!(name("/wallet/a%20b%c3%bc"), Ok(Some("a bü".to_owned())));
-        for (path, status) in [
-            ("/wallet", 404),
-            ("/x", 404),
-            ("/wallet/%", 400),
-            ("/wallet/%f", 400),
-            ("/wallet/%zz", 400),
-            ("/wallet/%ff", 400),
-        ] {
+        // As in Bitcoin Core, a percent sign that starts no escape stands for itself.
+        assert_eq!(name("/wallet/50%zz%"), Ok(Some("50%zz%".to_owned())));
+        for (path, status) in [("/wallet", 404), ("/x", 404), ("/wallet/%ff", 400)] {
             assert_eq!(name(path), Err(status), "{path}");
         }
     }
