@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
 
-use super::transaction::{UNCONFIRMED, credits, inputs};
+use super::transaction::{UNCONFIRMED, inputs};
 use super::{MissingAncestor, Payee, TxStatus, TxStore, WalletTx};
 use crate::storage::Order;
 use crate::wallet::balance::{AddressCoins, BalanceContext};

@@ -1,14 +1,13 @@
 //! Two transactions are versions of one payment if they conflict and pay the same recipients, apart
 //! from the fee.
 
-use std::borrow::Cow;
 use std::collections::HashSet;
 
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, ChainId, Transaction, Txid};
 
 use super::Effect;
-use crate::wallet::{Payee, PaymentId, TxStatus, TxStore, Wallet, WalletTx};
+use crate::wallet::{Payee, TxStatus, TxStore, Wallet, WalletTx};
 use crate::wallet_service::{OpenWallet, WalletContext, wallet_transaction};
 
 /// Finds the other version of `tx` that is confirmed or in the mempool, or else the one that the
