@@ -540,7 +540,7 @@ fn text_that_reverses_its_surroundings_is_rejected() {
 }
 
 #[test]
-fn repeated_step_with_single_brackets_is_explained() {
+fn repeated_step_with_single_brackets_is_refused() {
     let source = Source {
         name: "test".to_owned(),
         text: "[step]\naction = 'cut'\n[step]\naction = 'heal'".into(),
@@ -549,7 +549,7 @@ fn repeated_step_with_single_brackets_is_explained() {
         .unwrap_err()
         .to_string();
     assert!(
-        error.contains("line 3") && error.ends_with("[[step]]"),
+        error.contains("line 3") && error.ends_with("duplicate key"),
         "{error}"
     );
 }
