@@ -79,6 +79,8 @@ pub fn address(text: &str) -> String {
     };
     let (address, query) = rest.split_once('?').unwrap_or((rest, ""));
     // BIP21: a URI with a required parameter that the reader does not implement is invalid.
+    // BIP321: keys ignore case.
+    let query = query.to_ascii_lowercase();
     if query.split('&').any(|pair| pair.starts_with("req-")) {
         return text;
     }
@@ -262,13 +264,16 @@ mod tests {
             "\u{feff}\"@\"\r\n",
             "“ @ ”",
             "bitcoin:@",
+            "bitcoin:@?REQUEST=1&label=REQ-x",
             "'BITCOIN://@?amount=1&label=a b'",
         ] {
             assert_eq!(address(&form.replace('@', ADDRESS)), ADDRESS, "{form:?}");
         }
         assert_eq!(address(&ADDRESS.replace('8', " 8")), ADDRESS);
-        let required = format!("bitcoin:{ADDRESS}?req-expires=1");
-        assert_eq!(address(&required), required);
+        for query in ["req-expires=1", "REQ-x=1", "amount=1&Req-x=1"] {
+            let required = format!("bitcoin:{ADDRESS}?{query}");
+            assert_eq!(address(&required), required);
+        }
         assert_eq!((clean("\""), clean("'a\"")), ("\"", "'a\""));
     }
 
