@@ -3,12 +3,16 @@
 
 use quarry_core::keys::{Address, AddressError, SecretKey, WifError};
 use quarry_core::primitives::PubkeyHash;
+use quarry_core::util::input::truncate;
 
 use super::limits::MAX_NAME;
 
 /// Length from which an alphanumeric run is assumed to be meant as an address. It is the length of
 /// the shortest address, which labels rarely reach.
 const LIKE_AN_ADDRESS: usize = 26;
+/// Characters of a rejected name that its error quotes. Fewer would not identify the miner. More
+/// would give the log too much of a private key, which has too many forms to be recognized.
+const QUOTED_CHARS: usize = 6;
 
 /// Settings that determine the payout address of externally mined blocks.
 #[derive(Debug, Clone, Copy)]
@@ -30,12 +34,26 @@ pub(super) enum NameError {
     /// The name looks like an address, but is not a valid P2PKH address on this network.
     #[error("{0}")]
     Address(AddressError),
-    /// The name is a secret, which the log must not repeat.
+    /// The name is a private key in WIF.
     #[error("the worker name is a private key; use your payout address instead")]
     PrivateKey,
     /// The name is not an address, and the node has no mining address to fall back on.
     #[error("this node has no mining address; use your payout address as the worker name")]
     NoMiningAddress,
+}
+
+impl NameError {
+    /// Wraps `error`, of whose text only the start is kept.
+    fn address(mut error: AddressError) -> Self {
+        let (AddressError::Character { text, .. }
+        | AddressError::Bech32 { text }
+        | AddressError::Script { text }
+        | AddressError::Length { text, .. }
+        | AddressError::Checksum { text }
+        | AddressError::WrongNetwork { text, .. }) = &mut error;
+        *text = format!("{}…", truncate(text, QUOTED_CHARS));
+        Self::Address(error)
+    }
 }
 
 impl Payouts {
@@ -58,14 +76,14 @@ impl Payouts {
                 error @ (AddressError::WrongNetwork { .. }
                 | AddressError::Script { .. }
                 | AddressError::Checksum { .. }),
-            ) => Err(NameError::Address(error)),
+            ) => Err(NameError::address(error)),
             Err(
                 error @ (AddressError::Character { .. }
                 | AddressError::Length { .. }
                 | AddressError::Bech32 { .. }),
             ) => {
                 if looks_like_an_address(start) {
-                    Err(NameError::Address(error))
+                    Err(NameError::address(error))
                 } else {
                     self.node.ok_or(NameError::NoMiningAddress)
                 }
@@ -128,6 +146,18 @@ mod tests {
         };
         let key = SecretKey::from_bytes(&[1; 32]).unwrap().to_wif(0xef);
         assert_eq!(payouts.of(&key), Err(NameError::PrivateKey));
+        for name in [
+            "1f".repeat(32),
+            format!("0x{}", "1f".repeat(32)),
+            format!("p2pkh:{}", key.as_str()),
+            format!("pkh({})", key.as_str()),
+            key[..key.len() - 1].to_owned(),
+            format!("xprv{}", "9s".repeat(53)),
+        ] {
+            let message = payouts.of(&name).unwrap_err().to_string();
+            let quote = format!("'{}…' is not an address", &name[..QUOTED_CHARS]);
+            assert!(message.starts_with(&quote), "{message}");
+        }
     }
 
     #[test]
