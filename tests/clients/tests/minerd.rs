@@ -85,6 +85,10 @@ fn cpuminer_mines_by_stratum_and_by_getblocktemplate() {
     let cookie =
         std::fs::read_to_string(served.node.cookie_file()).expect("the cookie is readable");
     let payee = format!("--coinbase-addr={ADDRESS}");
-    let mining = minerd.mine(&["-o", &url, "-O", cookie.trim(), &payee]);
+    let config = served.node.cookie_file().with_file_name("minerd.json");
+    let credentials = json!({ "userpass": cookie.trim() }).to_string();
+    std::fs::write(&config, credentials).expect("the directory is writable");
+    let config = config.to_str().expect("valid UTF-8");
+    let mining = minerd.mine(&["-o", &url, "-c", config, &payee]);
     assert_mines(mining, &served, &other);
 }
