@@ -115,11 +115,20 @@ fn requests_after_a_restore_in_its_batch_are_not_run_on_the_old_state() {
 
 #[test]
 fn unloaded_wallet_stays_unloaded_and_the_chosen_user_keeps_working() {
-    let datadir = with_snapshot(&["--rpc-user", "ci", "--rpc-password", "-pass: word"]);
+    let datadir = Regtest::new();
+    let summary = datadir.detach(&[
+        "--ephemeral",
+        "--fund=1",
+        "--rpc-user",
+        "ci",
+        "--rpc-password",
+        "-pass: word",
+    ]);
+    datadir.run(&["snapshot", "save", "base"]).ok();
     datadir.rpc("--wallet= unloadwallet");
     datadir.rpc("createwallet test");
     datadir.run(&["snapshot", "restore", "base"]).ok();
-    let rpc = node_file(&datadir)["rpc"].take();
+    let rpc = &summary["rpc"];
     let as_user = |password: &str| {
         datadir.shell(&format!(
             "QUARRY_RPC_PASSWORD='{password}' \"$quarry\" --json rpc --connect {rpc} --user ci \
@@ -136,7 +145,58 @@ fn rpc_user_needs_a_password_a_valid_name_and_regtest() {
     let datadir = Regtest::new();
     let up = |more: &[&str]| datadir.run(&[&["up", "--detach"], &FREE_PORTS[..], more].concat());
     up(&["--rpc-user", "ci"]).fails(1, &["--rpc-password"]);
-    up(&["--rpc-user", "c:i", "--rpc-password", "x"]).fails(1, &["invalid user name"]);
+    up(&["--ephemeral", "--rpc-user", "c:i", "--rpc-password", "x"])
+        .fails(1, &["invalid user name"]);
     up(&["--rpc-user", "ci", "--rpc-password", "x", "--chain", "dev"])
         .fails(2, &["--rpc-user works only on regtest"]);
+}
+
+#[test]
+fn rpc_password_needs_an_ephemeral_node_whatever_the_directory_holds() {
+    let datadir = Regtest::new();
+    let up = [&["up", "--detach"], &FREE_PORTS[..]].concat();
+    let with_password = [&up[..], &["--rpc-user=ci", "--rpc-password=x"]].concat();
+    let remedies = ["--ephemeral", "--rpc-auth"];
+    // Another network could use the wallet later.
+    datadir.run(&with_password).fails(2, &remedies);
+    datadir.run(&["create-wallet"]).ok();
+    datadir.run(&with_password).fails(2, &remedies);
+    let settings = "rpc-user = 'ci'\nrpc-password = 'x'";
+    fs::write(datadir.file("quarry.toml"), settings).expect("write the settings");
+    datadir.run(&up).fails(2, &remedies);
+    datadir.detach(&["--ephemeral"]);
+}
+
+#[test]
+fn rpc_password_reaches_no_wallet_outside_the_ephemeral_node() {
+    let datadir = Regtest::new();
+    datadir.run(&["create-wallet"]).ok();
+    let flags = [
+        "--ephemeral",
+        "--fund=1",
+        "--rpc-user=ci",
+        "--rpc-password=x",
+    ];
+    let rpc = datadir.detach(&flags)["rpc"].take();
+    let as_user = |call: &str| {
+        datadir.shell(&format!(
+            "QUARRY_RPC_PASSWORD=x \"$quarry\" rpc --connect {rpc} --user ci {call}"
+        ))
+    };
+    as_user("listdescriptors true").ok();
+    for call in [
+        format!("backupwallet {}", datadir.file("copy.json").display()),
+        format!(
+            "restorewallet dev {}",
+            datadir.file("wallet.json").display()
+        ),
+    ] {
+        let run = as_user(&call);
+        assert!(
+            run.status == 1 && run.stderr.contains("--ephemeral"),
+            "{run:?}"
+        );
+        // The cookie still can. Neither method replaces a file, so the first call has written none.
+        datadir.rpc(&call);
+    }
 }

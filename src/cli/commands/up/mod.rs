@@ -56,7 +56,7 @@ struct Report {
 
 /// Runs a node until it is stopped or fails.
 pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -> CliResult {
-    check_regtest_flags(&context)?;
+    check_regtest_flags(&context, args.ephemeral)?;
     if let Some(flag) = overridden_mining_flag(&context.settings, &args.settings) {
         context.out.warn(&format!(
             "{flag} has no effect, because no-mine is set in the settings file, a variable or a \
@@ -82,12 +82,19 @@ pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -
     }
 }
 
-fn check_regtest_flags(context: &Context) -> CliResult {
-    match context.settings.regtest_flag() {
+fn check_regtest_flags(context: &Context, is_ephemeral: bool) -> CliResult {
+    let settings = &context.settings;
+    match settings.regtest_flag() {
         Some(flag) if !is_on_regtest(context) => Err(CliError::Usage(format!(
             "{flag} works only on regtest, but the network is '{}': add --chain regtest",
             context.spec.name
         ))),
+        // What the directory holds now does not matter: another network can use its wallets later.
+        _ if settings.rpc_password.is_some() && !is_ephemeral => Err(CliError::usage(
+            "--rpc-password is no secret, and would open the stored wallets, which all networks \
+             share: add --ephemeral, or keep the data and use --rpc-auth with credentials from \
+             `quarry rpc-auth USER`",
+        )),
         _ => Ok(()),
     }
 }
@@ -133,7 +140,7 @@ fn leave_ephemeral(context: &mut Context) -> CliResult {
 /// Like [`run`], but also stops the node when standard input closes. The supervisor holds the other
 /// end of that pipe, so the node cannot outlive it, even if the supervisor is killed.
 pub(super) fn run_as_child(mut context: Context) -> CliResult {
-    check_regtest_flags(&context)?;
+    check_regtest_flags(&context, false)?;
     leave_ephemeral(&mut context)?;
     // The nodes of a lab share the cores, so a second worker would only add wakeups and memory.
     run_with_workers(1, |stop| async move {

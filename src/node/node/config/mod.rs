@@ -155,7 +155,7 @@ impl Config {
         match (&self.rpc_user, self.rpc_password.as_deref()) {
             (None, None) => Ok(None),
             (Some(name), Some(password)) if !password.is_empty() => {
-                let user = RpcUser::with_password(name, password);
+                let user = RpcUser::with_public_password(name, password);
                 user.map(Some)
                     .map_err(|error| io::Error::other(format!("--rpc-user: {error}")))
             }

@@ -203,7 +203,7 @@ pub struct NodeSettings {
     #[arg(long, help_heading = REGTEST, env = "QUARRY_AUTOMINE", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
     pub automine: Option<bool>,
-    /// Also accept this RPC user, with --rpc-password; other networks use --rpc-auth
+    /// Also accept this RPC user, with --rpc-password and --ephemeral; other nodes use --rpc-auth
     #[arg(long, help_heading = REGTEST, env = "QUARRY_REGTEST_RPC_USER", value_name = "USER")]
     pub rpc_user: Option<String>,
     /// Password of --rpc-user; other users of this machine can read it in the process list

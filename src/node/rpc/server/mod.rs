@@ -33,7 +33,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use users::{RpcUser, basic_credentials};
+use users::{RpcUser, Secrecy, basic_credentials};
 
 use crate::http::{HostPolicy, Limits, Permit, PermitPool};
 use crate::rpc::context::RpcContext;
@@ -140,7 +140,7 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
         );
         return ([(ALLOW, "POST")], response).into_response();
     }
-    if !is_authenticated(&server, &head.headers) {
+    let Some(secrecy) = authenticate(&server, &head.headers) else {
         let Ok(_turn) = server.delayed_rejections.try_acquire() else {
             let response = plain(
                 StatusCode::SERVICE_UNAVAILABLE,
@@ -154,7 +154,7 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
             "authentication failed: use the credentials in the data directory's .cookie file or an --rpc-auth user",
         );
         return ([(WWW_AUTHENTICATE, r#"Basic realm="jsonrpc""#)], response).into_response();
-    }
+    };
     if from_browser && !is_json(&head.headers) {
         return plain(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
@@ -193,7 +193,7 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
         Ok(Ok(body)) => body,
     };
     permit.shrink(permits_for(body.len()));
-    run(&server, wallet, permit, body).await
+    run(&server, secrecy, wallet, permit, body).await
 }
 
 /// The number of permits for a request body of `length` bytes.
@@ -221,7 +221,13 @@ fn wallet_name(path: &str) -> Result<Option<String>, (StatusCode, &'static str)>
 
 /// Runs the request on a blocking thread. A client disconnect drops this future, which cancels the
 /// handler's token; the handler keeps its permit until it returns.
-async fn run(server: &Server, wallet: Option<String>, permit: Permit, body: Bytes) -> Response {
+async fn run(
+    server: &Server,
+    secrecy: Secrecy,
+    wallet: Option<String>,
+    permit: Permit,
+    body: Bytes,
+) -> Response {
     let cancelled = server.cancel.child_token();
     let _ends_work = cancelled.clone().drop_guard();
     let context = Arc::clone(&server.context);
@@ -230,6 +236,7 @@ async fn run(server: &Server, wallet: Option<String>, permit: Permit, body: Byte
     let work = move |permit: &Permit| {
         let scope = RequestScope {
             context: &context,
+            secrecy,
             wallet: wallet.as_deref().map(|it| context.wallet.meant_name(it)),
             cancelled: &cancelled,
             runtime: &runtime,
@@ -258,15 +265,19 @@ fn into_response(reply: Reply) -> Response {
     }
 }
 
-/// Whether there is exactly one `Authorization` header and it matches the cookie or a user.
-fn is_authenticated(server: &Server, headers: &HeaderMap) -> bool {
+/// Returns `None` unless there is exactly one `Authorization` header and it matches the cookie or a
+/// user.
+fn authenticate(server: &Server, headers: &HeaderMap) -> Option<Secrecy> {
     let mut headers = headers.get_all(AUTHORIZATION).iter();
     let (Some(header), None) = (headers.next(), headers.next()) else {
-        return false;
+        return None;
     };
-    basic_credentials(header.as_bytes()).is_some_and(|given| {
-        server.cookie.accepts(&given) || server.users.iter().any(|user| user.accepts(&given))
-    })
+    let given = basic_credentials(header.as_bytes())?;
+    if server.cookie.accepts(&given) {
+        return Some(Secrecy::Secret);
+    }
+    let user = server.users.iter().find(|user| user.accepts(&given))?;
+    Some(user.secrecy)
 }
 
 /// Whether the request comes from a browser, which sends one of these headers with every POST.

@@ -27,6 +27,7 @@ use quarry_core::util::input::excerpt;
 use super::duplicate_keys::reject_duplicate_keys;
 use super::response_budget;
 use super::response_budget::{Reservation, ResponseBudget};
+use super::users::Secrecy;
 
 /// Maximum requests per batch, the number that mempool.space's electrs sends
 /// (`handle_request_batch`). A batch runs sequentially on one thread.
@@ -34,6 +35,9 @@ pub(crate) const MAX_BATCH: usize = 50_000;
 /// Maximum consecutive batch requests passed to a batch handler at once. Other mempool users wait
 /// while it runs.
 const MAX_GROUP_SIZE: usize = 1000;
+/// The methods that read or write a wallet at any path. With them, a client of an ephemeral node
+/// could read the keys of a stored wallet, or put known keys where a network expects its wallet.
+const WALLET_FILE_METHODS: [&str; 2] = ["backupwallet", "restorewallet"];
 
 /// The HTTP response. Notifications have no body.
 #[derive(Debug)]
@@ -71,6 +75,7 @@ struct Request {
 /// State shared by all JSON-RPC requests in one HTTP request.
 pub(crate) struct RequestScope<'a> {
     pub(crate) context: &'a Arc<RpcContext>,
+    pub(crate) secrecy: Secrecy,
     /// The wallet name from the URL path.
     pub(crate) wallet: Option<&'a str>,
     /// Cancelled when the client disconnects or the node shuts down.
@@ -326,6 +331,14 @@ fn bind(
         return Err(not_run());
     }
     let method = methods::find(method).ok_or_else(|| unknown(method))?;
+    if scope.secrecy == Secrecy::Public && WALLET_FILE_METHODS.contains(&method.name) {
+        let message = format!(
+            "--rpc-password opens only the wallets of this --ephemeral node, but {} reaches files \
+             outside it: use the cookie or an --rpc-auth user",
+            method.name
+        );
+        return Err(RpcError::new(code::WALLET_ERROR, message));
+    }
     let args = Arguments::bind(method.params, params, || method.help())?;
     Ok((method, args))
 }

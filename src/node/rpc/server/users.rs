@@ -18,12 +18,22 @@ const SALT_LEN: usize = 16;
 /// Entropy of a generated password, in bytes.
 const PASSWORD_LEN: usize = 32;
 
+/// How well a client's credentials are kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Secrecy {
+    /// The cookie, or a password of `--rpc-auth`.
+    Secret,
+    /// The password of `--rpc-password`, which other users can see or guess.
+    Public,
+}
+
 /// An RPC user name with its salted password hash.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RpcUser {
     name: String,
     salt: String,
     hash: [u8; 32],
+    pub(super) secrecy: Secrecy,
 }
 
 /// Omits the salt and hash, which would let a reader of the log brute-force the password.
@@ -65,8 +75,15 @@ impl RpcUser {
         Ok((Self::with_password(name, &password)?, password))
     }
 
-    /// Creates a user with a given password.
-    pub(crate) fn with_password(name: &str, password: &str) -> Result<Self, NewUserError> {
+    /// Creates the user of `--rpc-password`.
+    pub(crate) fn with_public_password(name: &str, password: &str) -> Result<Self, NewUserError> {
+        Ok(Self {
+            secrecy: Secrecy::Public,
+            ..Self::with_password(name, password)?
+        })
+    }
+
+    fn with_password(name: &str, password: &str) -> Result<Self, NewUserError> {
         if !is_name(name) {
             return Err(NewUserError::Name);
         }
@@ -78,6 +95,7 @@ impl RpcUser {
             name: name.to_owned(),
             hash: hash.into(),
             salt,
+            secrecy: Secrecy::Secret,
         })
     }
 
@@ -123,6 +141,7 @@ impl FromStr for RpcUser {
                 name: name.to_owned(),
                 salt: salt.to_owned(),
                 hash,
+                secrecy: Secrecy::Secret,
             })
         } else {
             Err(UserError)
