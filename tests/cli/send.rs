@@ -132,3 +132,31 @@ fn interrupted_command_leaves_the_wallet_locked() {
     command.wait();
     assert!(is_locked());
 }
+
+#[test]
+fn waiting_payment_is_not_repeated_without_a_new_id() {
+    for has_node in [false, true] {
+        let (source, to) = regtest();
+        let early = source.file("early.dat");
+        let early = early.to_str().expect("valid UTF-8");
+        source.run(&["export-blocks", early]).ok();
+        let from = source.json(&["create-wallet"])["address"].take();
+        let from = from.as_str().expect("an address");
+        source.run(&["mine", "101", "--address", from]).ok();
+        let first = source.json(&["send", "--from", from, "--to", to, "--amount", "7"]);
+        let first = first["txid"].as_str().expect("a txid");
+
+        // This copy of the wallet lacks the block of that payment's coins.
+        let mut moved = DataDir::new();
+        moved.set("QUARRY_CHAIN", "regtest");
+        for name in ["wallet.json", "wallet.json.sent", "wallet.json.history"] {
+            std::fs::copy(source.file(name), moved.file(name)).expect("copy the wallet");
+        }
+        moved.run(&["import-blocks", early]).ok();
+        let _node = has_node.then(|| moved.up(&[]));
+        send(&moved, to, "--amount 7").fails(1, &["nothing was sent", first, "waiting", "--id"]);
+        assert_eq!(moved.json(&["get-balance"])["available"], 50);
+        send(&moved, to, "--amount 6").ok();
+        send(&moved, to, "--amount 7 --id another").ok();
+    }
+}

@@ -15,7 +15,7 @@ pub use events::PaymentEvent;
 pub(super) use events::Reporter;
 use quarry_core::primitives::Txid;
 pub(super) use repeats::abandon_repeated;
-pub(crate) use repeats::repeated_by;
+pub(crate) use repeats::{repeated_by, waiting_equal};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub(crate) use versions::id_of;

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, PubkeyHash, Transaction, Txid};
 
-use super::Fate;
+use super::{Fate, PaymentState};
 use crate::wallet::{Payee, WalletTx};
 use crate::wallet_service::active_chain::SETTLED_DEPTH;
 use crate::wallet_service::{Error, OpenWallet, WalletContext, history};
@@ -27,6 +27,25 @@ fn absent_equals<'a>(open: &'a OpenWallet<'_>, tx: &Transaction) -> Vec<&'a Wall
             && open.tx_store.confirmations(earlier.place) > -i64::from(SETTLED_DEPTH)
     };
     open.tx_store.absent_outgoing().filter(is_equal).collect()
+}
+
+/// Returns the oldest waiting payment of `amount` to `recipient` that its owner has not abandoned.
+pub(crate) fn waiting_equal(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    recipient: PubkeyHash,
+    amount: Amount,
+) -> Option<(Txid, Fate)> {
+    let is_equal = |earlier: &&WalletTx| {
+        let mut outputs = earlier.payees.iter().chain(earlier.credits.iter());
+        outputs.any(|it| it.hash == recipient && it.value == amount)
+            && !open.tx_store.is_abandoned(&earlier.txid)
+    };
+    let equals = open.tx_store.absent_outgoing().filter(is_equal);
+    equals
+        .sorted_by_key(|it| it.seen)
+        .map(|it| (it.txid, Fate::of(context, open, it)))
+        .find(|(_, fate)| fate.state() == PaymentState::Waiting)
 }
 
 /// Returns the earlier payments that may arrive as well as `tx`: those that the wallet still sends, and

@@ -54,7 +54,7 @@ pub(crate) const SENDFROM: Method = Method {
         FEE_RATE,
         ID,
     ],
-    description: "Quarry: sends an amount using only the coins of one wallet address. Unlike sendtoaddress, it returns -6 only if the funds are insufficient. `earlier` lists the equal payments that are waiting, and the last equal payment if that is lost or dropped. `shallow_origin` is the height of a block with fewer than 6 confirmations whose loss would erase this payment.",
+    description: "Quarry: sends an amount using only the coins of one wallet address. Unlike sendtoaddress, it returns -6 only if the funds are insufficient. Without an `id`, it fails with -4 while a payment with the same recipient and amount is waiting. `earlier` lists the equal payments that are waiting, and the last equal payment if that is lost or dropped. `shallow_origin` is the height of a block with fewer than 6 confirmations whose loss would erase this payment.",
     result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n, \"earlier\": [\"txid\", ...], \"shallow_origin\"?: n, \"repeated\"?: true|false} (object)",
     run: sendfrom,
 };
@@ -185,6 +185,19 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
                 shallow_origin: None,
                 repeated: Some(true),
             }));
+        }
+        // Bitcoin Core's methods lack this check: their clients expect each call to pay, and most
+        // cannot pass an ID.
+        if key.is_none()
+            && let Some((txid, fate)) = fate::waiting_equal(&context, open, to, paid)
+        {
+            let message = format!(
+                "nothing was sent: the payment {txid} has the same recipient and amount, and is \
+                 {fate}. It can still arrive, so wait for it. If this is another order, give it a \
+                 new ID (`send --id`). `abandontransaction {txid}` also allows a repeat, but both \
+                 payments arrive if another node confirms the first"
+            );
+            return Err(RpcError::new(code::WALLET_ERROR, message));
         }
         spend::check_unlocked(open)?;
         if let Some(from) = from.filter(|from| !open.wallet.owns(from)) {

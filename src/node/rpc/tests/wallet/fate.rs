@@ -211,6 +211,43 @@ fn transaction_with_foreign_inputs_shows_the_net_amount() {
 }
 
 #[test]
+fn waiting_payment_is_repeated_only_with_a_new_id_or_once_it_is_abandoned() {
+    let (old, new) = (Node::like_dev(), Node::like_dev());
+    let own = old.mine_to_wallet("", 1);
+    let first = old.send_away(7)["txid"].take();
+    old.call("sendfrom", json!(["*", own, 8]));
+    let copy = old.dir.path().join("copy.json");
+    old.call("backupwallet", json!([copy]));
+    new.call("restorewallet", json!(["moved", copy]));
+    new.chain.clock.fetch_add(3_600, Ordering::Relaxed);
+    new.mine_to_wallet("moved", 1);
+    assert!(new.state_of("moved", &first).starts_with("waiting"));
+    let error = |params| new.request_at("/wallet/moved", "sendfrom", params)["error"].take();
+    let pay = |params| new.wallet_call("moved", "sendfrom", params);
+
+    let repeat = error(json!(["*", EXTERNAL, 7]));
+    assert_eq!(repeat["code"], -4);
+    assert!(
+        repeat.to_string().contains(first.as_str().unwrap()),
+        "{repeat}"
+    );
+    assert_eq!(error(json!(["*", own, 8]))["code"], -4);
+    assert_eq!(new.call("getrawmempool", json!([])), json!([]));
+
+    pay(json!(["*", EXTERNAL, 6]));
+    pay(json!(["*", own, 7]));
+    assert_eq!(
+        pay(json!(["*", EXTERNAL, 7, 0, "new"]))["earlier"],
+        json!([first])
+    );
+    new.wallet_call("moved", "sendtoaddress", json!([EXTERNAL, 7]));
+    assert_eq!(error(json!(["*", EXTERNAL, 7]))["code"], -4);
+    new.wallet_call("moved", "abandontransaction", json!([first]));
+    // The equal payments in the mempool do not count.
+    pay(json!(["*", EXTERNAL, 7]));
+}
+
+#[test]
 fn moved_wallet_delivers_its_payment_once_the_chain_has_its_reward() {
     let (old, new) = (Node::like_dev(), Node::like_dev());
     old.mine_to_wallet("", 3);
