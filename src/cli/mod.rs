@@ -11,6 +11,7 @@
 //! | `backend` | chain queries, over RPC or on the database |
 //! | `wallet_access` | opening, creating and unlocking the wallet file |
 //! | `wallet_client` | the wallet's RPC methods, in a node or in this process |
+//! | `mining_address` | the configured address for block rewards |
 //! | `ownership` | rejects root's writes to another user's data directory |
 //! | `interrupts` | signals that wait for a payment's receipt |
 //! | `block_json` | JSON forms of a block |
@@ -27,6 +28,7 @@ mod detach;
 mod error;
 mod foreground;
 mod interrupts;
+mod mining_address;
 mod occupant;
 mod ownership;
 mod published;

@@ -20,6 +20,7 @@ use super::backend::{Backend, IfMissing, rpc_failure};
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
 use super::interrupts::Interrupts;
+use super::mining_address;
 use super::term::passphrase::Secret;
 use super::term::progress;
 use super::wallet_access::{note_if_default_joins, with_passphrase_hint};
@@ -186,6 +187,10 @@ impl<'a> WalletClient<'a> {
             let error = response.as_ref().err();
             error.is_some_and(|error| error.code() == Some(code::WALLET_UNLOCK_NEEDED))
         };
+        if !self.has_node() {
+            // `deliver` would find an invalid address only after the payment.
+            mining_address::configured(self.context, None)?;
+        }
         interrupts.defer();
         let mut response = self.call(method, params.clone());
         if is_locked(&response) {
@@ -224,9 +229,9 @@ impl<'a> WalletClient<'a> {
         }
     }
 
-    /// Without a node, mines the transactions `txids` into blocks that pay `payout`, and returns the
-    /// last block. The wallet has recorded them already, so a failure only adds to `warnings`, as
-    /// does the lack of a peer that could have them.
+    /// Without a node, mines the transactions `txids` into blocks that pay the configured mining
+    /// address or else `payout`, and returns the last block. The wallet has recorded them already,
+    /// so a failure only adds to `warnings`, as does the lack of a peer that could have them.
     pub(crate) fn deliver(
         &self,
         txids: &[Txid],
@@ -241,7 +246,9 @@ impl<'a> WalletClient<'a> {
             return None;
         };
         let spinner = progress::spinner("Mining the block");
-        let mined = payout().and_then(|to| wallets.confirm(txids, to, interrupts.flag()).or_fail());
+        let mined = mining_address::configured(self.context, None)
+            .and_then(|configured| configured.map_or_else(payout, Ok))
+            .and_then(|to| wallets.confirm(txids, to, interrupts.flag()).or_fail());
         spinner.finish_and_clear();
         let up = self.context.command("up");
         match &mined {

@@ -242,7 +242,7 @@ fn restart_is_not_taken_for_reset() {
 }
 
 #[test]
-fn status_and_mine_name_the_mining_address() {
+fn mine_pays_the_mining_address_and_status_names_it() {
     let datadir = regtest();
     let _node = datadir.up(&[
         "--mining-address",
@@ -252,13 +252,13 @@ fn status_and_mine_name_the_mining_address() {
         "--allow-peer",
         "none",
     ]);
-    assert!(run(&datadir, "mine 1").stderr.contains(NOBODY));
+    assert_eq!(datadir.json(&["mine", "1"])["address"], NOBODY);
     assert_eq!(
         run(&datadir, &format!("mine 2 --address {NOBODY}")).stderr,
         ""
     );
     wait_until("status has the balance", || {
-        datadir.json(&["status"])["node"]["mining_balance"] == 100
+        datadir.json(&["status"])["node"]["mining_balance"] == 150
     });
     let status = run(&datadir, "status").ok();
     assert!(status.contains(&format!("{NOBODY} (balance")), "{status}");

@@ -14,6 +14,7 @@ mod ephemeral;
 mod image;
 mod join;
 mod life_cycle;
+mod mining_address;
 mod network;
 mod ordinary_input;
 #[cfg(target_os = "linux")]

@@ -27,6 +27,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
+use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 pub(crate) use lab_node::LabNodeArgs;
 pub(crate) use network::{NetworkArgs, NetworkCommand};
@@ -88,8 +89,12 @@ impl Args {
             return Err(error);
         }
         let warnings = ignored::warnings(&command, &matches);
+        let has_wallet_flag = matches.value_source("wallet") == Some(ValueSource::CommandLine);
         let mut args =
             Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
+        if let Command::Mine(mine) = &mut args.command {
+            mine.has_wallet_flag = has_wallet_flag;
+        }
         blanks::restore_exec_words(&mut args, &typed);
         Ok(Self { warnings, ..args })
     }
@@ -384,10 +389,13 @@ pub(crate) struct MineArgs {
     /// Number of blocks to mine
     #[arg(value_name = "N", value_parser = one_or_more::<NonZeroU32>)]
     pub(crate) count: NonZeroU32,
-    /// Address that receives the block rewards [default: the wallet's first address; creates the
-    /// wallet if necessary]
+    /// Address that receives the block rewards [default: the configured mining address, unless
+    /// --wallet is given; else the wallet's first address, which creates the wallet if necessary]
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) address: Option<String>,
+    /// Whether `--wallet` is on the command line. Its variable does not override a mining address.
+    #[arg(skip)]
+    pub(crate) has_wallet_flag: bool,
 }
 
 #[derive(Debug, clap::Args)]

@@ -3,13 +3,10 @@
 //! A running node mines the blocks, or else this process does. They include the mempool's
 //! transactions and the wallets' pending payments.
 
-use std::env;
 use std::time::{Duration, Instant};
 
-use quarry_core::primitives::BlockHash;
-use quarry_core::util::input;
+use quarry_core::primitives::{BlockHash, PubkeyHash};
 use quarry_node::node::OfflineWallets;
-use quarry_node::rpc::results::GetMiningStatus;
 use serde_json::json;
 
 use crate::cli::args::MineArgs;
@@ -17,7 +14,7 @@ use crate::cli::backend::{Backend, IfMissing, rpc_failure};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::progress;
-use crate::cli::wallet_access;
+use crate::cli::{mining_address, wallet_access};
 
 /// Target duration of one batch of blocks; progress is reported after each. The batch size doubles
 /// after a faster batch and halves after a slower one.
@@ -27,37 +24,23 @@ const MAX_BATCH: u32 = 10_000;
 
 /// Mines the blocks and prints their hashes.
 pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
-    let known = match &args.address {
-        Some(text) => Some(context.address("--address", text)?.pubkey_hash()),
-        None if context.named_wallet().is_some() => Some(wallet_access::payout(context)?),
-        None => None,
-    };
+    let given = args
+        .address
+        .as_ref()
+        .map(|it| context.address("--address", it));
+    let given = given.transpose()?;
+    if given.is_none() && args.has_wallet_flag && context.named_wallet().is_some() {
+        // A mistyped name must not create a chain.
+        wallet_access::check_exists(context)?;
+    }
     let backend = Backend::find(context, IfMissing::Create)?;
-    let payout = match known {
-        Some(payout) => payout,
+    let payout = match given {
+        Some(address) => address.pubkey_hash(),
         // This may create the default wallet, so it comes after the chain has been opened
         // successfully.
-        None => {
-            let is_new = !context.wallet_file.exists();
-            if let (Backend::Online(client), true) = (&backend, is_new) {
-                wallet_access::note_if_default_joins(context, client);
-            }
-            let payout = wallet_access::payout(context)?;
-            if is_new {
-                wallet_access::note_recovery_phrase(context);
-            }
-            payout
-        }
+        None => default_payout(context, args, &backend)?,
     };
     let address = context.address_of(payout).to_string();
-    if known.is_none()
-        && let Some(other) = mining_address(context, &backend).filter(|it| *it != address)
-    {
-        context.out.note(format_args!(
-            "note: `mine` pays the wallet, not the mining address; to pay that, add \
-             --address {other}"
-        ));
-    }
     let mut hashes = Vec::new();
     let ended = match backend {
         Backend::Online(client) => {
@@ -83,38 +66,42 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
             .out
             .json(&json!({ "address": address, "blocks": hashes }))?;
     }
-    ended.map_err(|error| error.map_message(|why| explain(context, args, hashes.len(), &why)))
+    ended.map_err(|error| {
+        error.map_message(|why| explain(context, args, &address, hashes.len(), &why))
+    })
 }
 
-/// Returns the address that the running node's miner pays, or else the configured one.
-fn mining_address(context: &Context, backend: &Backend) -> Option<String> {
-    let miner = match backend {
-        Backend::Online(client) => client
-            .get::<GetMiningStatus>("getminingstatus", json!([]))
-            .ok(),
+/// Returns the configured mining address, or else the wallet's first address.
+fn default_payout(context: &Context, args: &MineArgs, backend: &Backend) -> CliResult<PubkeyHash> {
+    let node = match backend {
+        Backend::Online(client) => Some(client),
         Backend::Offline(_) => None,
     };
-    // Only `up` parses this variable.
-    let variable = env::var("QUARRY_MINING_ADDRESS")
-        .ok()
-        .map(|it| input::address(&it))
-        .filter(|it| !it.is_empty());
-    let configured = variable.or_else(|| context.settings.mining_address.clone());
-    miner.and_then(|it| it.address).or(configured)
+    if !args.has_wallet_flag
+        && let Some(payout) = mining_address::configured(context, node)?
+    {
+        return Ok(payout);
+    }
+    let is_new = !context.wallet_file.exists();
+    if let (Some(client), true) = (node, is_new) {
+        wallet_access::note_if_default_joins(context, client);
+    }
+    let payout = wallet_access::payout(context)?;
+    if is_new {
+        wallet_access::note_recovery_phrase(context);
+    }
+    Ok(payout)
 }
 
 /// Formats the error for a run that stopped early: the blocks mined, the reason, and the command
 /// that mines the rest.
-fn explain(context: &Context, args: &MineArgs, mined: usize, why: &str) -> String {
+fn explain(context: &Context, args: &MineArgs, address: &str, mined: usize, why: &str) -> String {
     if mined == 0 {
         return format!("no block was mined: {why}");
     }
     let wanted = args.count.get() as usize;
-    let mut rest = format!("mine {}", wanted.saturating_sub(mined));
-    if let Some(address) = &args.address {
-        rest += &format!(" --address {address}");
-    }
-    let rest = context.wallet_command(&rest);
+    let left = wanted.saturating_sub(mined);
+    let rest = context.command(&format!("mine {left} --address {address}"));
     format!(
         "only {mined} of {wanted} blocks were mined: {why}\nto mine the rest later, run\n  {rest}"
     )

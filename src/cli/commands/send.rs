@@ -1,7 +1,7 @@
 //! The `send` command: pays from the whole wallet, or from one address that also gets the change.
 //!
 //! A running node relays the transaction. Without a node, this process mines a block that contains
-//! it and pays the reward to the sender.
+//! it and pays the reward to the configured mining address, or else to the sender.
 
 use std::io::{self, IsTerminal};
 use std::num::NonZeroU32;

@@ -189,7 +189,7 @@ impl Starting<'_> {
         let explorer = self.start_explorer(&components);
         self.serve_http(&servers, rpc, explorer);
 
-        let node_file = node_file(endpoints, &components.network);
+        let node_file = node_file(self.config, endpoints, &components.network);
         node_file.write(dir.path()).map_err(system("node.json"))?;
         Ok(Parts {
             chain: self.chain.clone(),
@@ -509,7 +509,7 @@ fn load_wallets(service: &WalletService, before: &Adjustable) {
 }
 
 /// Returns the contents of `node.json`, by which commands find this node.
-fn node_file(endpoints: &Endpoints, network: &NetworkHandle) -> NodeFile {
+fn node_file(config: &Config, endpoints: &Endpoints, network: &NetworkHandle) -> NodeFile {
     NodeFile {
         pid: std::process::id(),
         rpc: Endpoints::local(endpoints.rpc),
@@ -519,6 +519,7 @@ fn node_file(endpoints: &Endpoints, network: &NetworkHandle) -> NodeFile {
             endpoints.p2p.port(),
             network.local_peer_id()
         )],
+        mining_address: config.mining_address.clone(),
     }
 }
 

@@ -61,6 +61,8 @@ pub struct Config {
     pub network_key_file: Option<PathBuf>,
     /// Minimum total work of a chain accepted from peers (Bitcoin Core's `nMinimumChainWork`).
     pub minimum_work: Work,
+    /// The mining address as the user gave it, for the commands that mine through this node.
+    pub mining_address: Option<String>,
     /// Payout address for CPU mining. `None` disables it.
     pub mine_to: Option<PubkeyHash>,
     /// Number of mining threads.
@@ -133,6 +135,7 @@ impl Config {
             esplora_broadcast: settings.esplora_broadcast.unwrap_or_default(),
             rpc_user: settings.rpc_user,
             rpc_password: settings.rpc_password,
+            mining_address: settings.mining_address,
             mine_to: None,
             stratum: None,
             rpc_users: Vec::new(),

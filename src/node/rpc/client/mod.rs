@@ -198,6 +198,7 @@ impl Client {
                 rpc,
                 explorer: None,
                 p2p: Vec::new(),
+                mining_address: None,
             },
         })
     }

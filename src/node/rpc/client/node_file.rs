@@ -58,6 +58,9 @@ pub struct NodeFile {
     /// The P2P listen multiaddresses.
     #[serde(default)]
     pub p2p: Vec<String>,
+    /// The mining address that the user has configured, even if the node does not mine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mining_address: Option<String>,
 }
 
 impl NodeFile {
@@ -118,6 +121,7 @@ mod tests {
             rpc: "127.0.0.1:7668".parse().expect("an address"),
             explorer: None,
             p2p: vec!["/ip4/127.0.0.1/tcp/7667".to_owned()],
+            mining_address: None,
         }
     }
 

@@ -130,6 +130,7 @@ impl Node {
             rpc: address,
             explorer: None,
             p2p: Vec::new(),
+            mining_address: None,
         }
         .write(dir.path())
         .expect("writable directory");

@@ -1,0 +1,41 @@
+//! The mining address that the user has configured, for the commands that mine blocks.
+
+use std::env;
+
+use quarry_core::keys::{Address, AddressError};
+use quarry_core::primitives::PubkeyHash;
+use quarry_core::util::input;
+use quarry_node::rpc::Client;
+
+use super::context::Context;
+use super::error::{CliResult, Context as _};
+
+/// The variable of `up --mining-address`, which clap reads only for that command.
+const VARIABLE: &str = "QUARRY_MINING_ADDRESS";
+
+/// Returns the address in the variable, or else the one with which `node` was started, or else the
+/// one in the settings file.
+pub(crate) fn configured(
+    context: &Context,
+    node: Option<&Client>,
+) -> CliResult<Option<PubkeyHash>> {
+    let of_node = node.and_then(|it| it.node().mining_address.clone());
+    let sources = [
+        (VARIABLE, env::var(VARIABLE).ok()),
+        ("the node's mining address", of_node),
+        (
+            "mining-address in the settings file",
+            context.settings.mining_address.clone(),
+        ),
+    ];
+    for (source, text) in sources {
+        let text = input::address(&text.unwrap_or_default());
+        match Address::parse(&text, context.spec.address_version) {
+            _ if text.is_empty() => {}
+            // All networks share the settings, and an address for `dev` must not stop a test.
+            Err(AddressError::WrongNetwork { .. }) if context.spec.is_regtest() => {}
+            parsed => return Ok(Some(parsed.or_bad(source)?.pubkey_hash())),
+        }
+    }
+    Ok(None)
+}
