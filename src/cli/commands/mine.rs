@@ -29,7 +29,7 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
         .as_ref()
         .map(|it| context.address("--address", it));
     let given = given.transpose()?;
-    if given.is_none() && args.has_wallet_flag && context.named_wallet().is_some() {
+    if given.is_none() && context.named_wallet().is_some() {
         // A mistyped name must not create a chain.
         wallet_access::check_exists(context)?;
     }

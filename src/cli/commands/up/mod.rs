@@ -59,8 +59,8 @@ pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -
     check_regtest_flags(&context, args.ephemeral)?;
     if let Some(flag) = overridden_mining_flag(&context.settings, &args.settings) {
         context.out.warn(&format!(
-            "{flag} has no effect, because no-mine is set in the settings file, a variable or a \
-             flag; to mine, replace it with --no-mine=false"
+            "{flag} does not start the miner, because no-mine is set in the settings file, a \
+             variable or a flag; to mine, replace it with --no-mine=false"
         ));
     }
     if !args.ephemeral {
