@@ -75,7 +75,7 @@ fn run_tests(dir: &Path) -> u64 {
         for _ in 0..RESTORES {
             quarry(dir, &format!("rpc sendtoaddress {RECIPIENT} 1"));
             assert_eq!(quarry(dir, "rpc getblockcount"), height + 1);
-            quarry(dir, "snapshot restore clean --clock");
+            quarry(dir, "snapshot restore clean --clock --forget-ids");
             assert_eq!(quarry(dir, "rpc getblockcount"), height);
         }
     });
