@@ -63,7 +63,8 @@ pub(super) const REORG: &str = "Examples:
 
 pub(super) const SNAPSHOT: &str = "Examples:
   quarry snapshot save funded
-  quarry snapshot restore funded";
+  quarry snapshot restore funded
+  quarry snapshot restore funded --clock --forget-ids";
 
 pub(super) const RPC: &str = "Examples:
   quarry rpc help
