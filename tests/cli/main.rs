@@ -20,6 +20,8 @@ mod ordinary_input;
 #[cfg(target_os = "linux")]
 mod payment_fate;
 #[cfg(target_os = "linux")]
+mod payment_ids;
+#[cfg(target_os = "linux")]
 mod pid_namespace;
 #[cfg(target_os = "linux")]
 mod pod;
@@ -40,5 +42,6 @@ mod snapshots;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod walk_through;
+mod wallet_files;
 #[cfg(target_os = "linux")]
 mod without_procfs;

@@ -89,13 +89,13 @@ fn restore_keeps_every_key_and_the_settings_made_over_rpc() {
 }
 
 #[test]
-fn stopped_node_is_restored_even_without_its_wallet_and_database() {
+fn stopped_node_is_restored_even_without_its_history_and_database() {
     let datadir = with_snapshot();
     let saved = state(&datadir);
     datadir.run(&["stop"]).ok();
     datadir.run(&["snapshot", "save", "stopped"]).ok();
     datadir.run(&["mine", "1"]).ok();
-    fs::remove_file(datadir.file("wallet.json")).expect("the test owns the file");
+    fs::remove_file(datadir.file("wallet.json.history")).expect("the test owns the file");
     fs::remove_file(datadir.file("regtest/db/CURRENT")).expect("the test owns the file");
     datadir.run(&["snapshot", "restore", "stopped"]).ok();
     datadir.detach(&[]);
@@ -161,16 +161,17 @@ fn bad_names_and_damaged_snapshots_change_nothing() {
 }
 
 #[test]
-fn wallet_recreated_under_a_saved_name_is_kept_with_a_warning() {
+fn deleted_wallet_is_named_and_one_recreated_under_its_name_is_kept() {
     let datadir = Regtest::new();
     datadir.run(&["mine", "1"]).ok();
     datadir.run(&["snapshot", "save", "base"]).ok();
-    fs::remove_file(datadir.file("wallet.json")).expect("the test owns the file");
+    let remove = r#"rm "$QUARRY_DATADIR"/wallet.json*"#;
+    datadir.shell(remove).ok();
+    let restored = datadir.run(&["snapshot", "restore", "base"]);
+    assert!(restored.stderr.contains("holds no keys"), "{restored:?}");
     datadir.run(&["create-wallet"]).ok();
     let phrase = datadir.run(&["wallet", "phrase"]).ok();
-    let restored = datadir.run(&["snapshot", "restore", "base"]);
-    assert!(restored.stderr.contains("base/wallet.json"), "{restored:?}");
-    restored.ok();
+    datadir.run(&["snapshot", "restore", "base"]).ok();
     assert_eq!(datadir.run(&["wallet", "phrase"]).ok(), phrase);
 }
 

@@ -144,7 +144,7 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
         .first()
         .map(|owned| context.address_of(owned.hash).to_string());
     context.out.note(
-        "note: a recovery phrase restores no payment IDs, so an old `send --id` would pay again",
+        "note: a recovery phrase holds no payment IDs; the wallet knows only those in this data directory",
     );
     context.out.show(
         || json!({ "first_address": first, "used_addresses": found }),
