@@ -172,7 +172,7 @@ fn parse(line: &[u8], now: Situation, event: &str) -> Result<Choice, String> {
         return Err(format!(
             "answered `{}` to {event}; expected one line such as {{\"do\":\"wait\"}}, with wait, \
              adopt, match or override; other output belongs on standard error",
-            escape_controls(&text)
+            escape_controls(text)
         ));
     };
     match now.forbids(choice) {

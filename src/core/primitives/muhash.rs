@@ -1,7 +1,7 @@
 //! MuHash3072, Bitcoin Core's order-independent set hash (`crypto/muhash.h`).
 //!
 //! Each element is hashed with SHA-256 and expanded by ChaCha20 to a 3072-bit number. The numbers
-//! are multiplied modulo 2^3072 − 1103717. Unlike [`CoinAccumulator`](super::CoinAccumulator), it
+//! are multiplied modulo 2^3072 − 1103717. Unlike [`CoinAccumulator`](super::coin_stats::CoinAccumulator), it
 //! is collision resistant, so it can be compared between nodes. It costs a few microseconds per
 //! element.
 

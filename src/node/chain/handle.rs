@@ -49,7 +49,7 @@ pub struct ChainHandle {
     clock: Clock,
 }
 
-/// The future result of a block queued with [`ChainHandle::send_block`].
+/// The future result of a block queued with [`ChainHandle::send_block_blocking`].
 #[derive(Debug)]
 pub struct PendingBlockResult(oneshot::Receiver<Result<BlockAccepted, SubmitError>>);
 
@@ -199,7 +199,7 @@ impl ChainHandle {
         Ok(PendingBlockResult(response))
     }
 
-    /// Blocking variant of [`Self::send_block`] for a prepared block, with `more` set.
+    /// Queues a prepared block that more will follow, without waiting for its result.
     ///
     /// # Errors
     /// [`SubmitError::Stopped`].

@@ -1,6 +1,6 @@
 //! JSON-RPC server with Bitcoin Core's methods, and a client for it.
 //!
-//! [`serve`] handles requests on a listener bound by the caller until its token is cancelled.
+//! [`router`] handles the requests of a listener that the node owns.
 //! Handlers run on blocking threads: they parse arguments, call a service and format the result.
 //! Clients authenticate with the cookie written by [`Cookie::create`], or as an [`RpcUser`].
 //! [`Client::find`] locates a local node for the CLI.

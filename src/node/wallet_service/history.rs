@@ -154,8 +154,8 @@ fn save_batch(
     Ok(wallet.append_history(chain, &records)?)
 }
 
-/// Returns the journal entry that a record calls for. [`Wallet::pay`] knows from the
-/// journal alone which coins are reserved, so it also lists spends that were broadcast elsewhere.
+/// Returns the journal entry that a record calls for. Rebroadcasts read only the
+/// journal, so it also lists spends that were broadcast elsewhere.
 fn journal_update(
     chain: &ChainId,
     wallet: &Wallet,

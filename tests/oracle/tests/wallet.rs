@@ -3,11 +3,11 @@
 use bitcoinkernel::{
     PrecomputedTransactionData, ScriptPubkey, Transaction, TxOut, VERIFY_ALL_PRE_TAPROOT, verify,
 };
-use quarry_core::primitives::ChainId;
 use quarry_core::consensus::ChainSpec;
-use quarry_core::primitives::{Amount, COIN, Coin, Encode, OutPoint, PubkeyHash, Script, Txid};
-use quarry_node::wallet::Branch;
-use quarry_node::wallet::{FeeRate, Payment, Wallet, WalletCoin};
+use quarry_core::primitives::{
+    Amount, COIN, ChainId, Coin, Encode, OutPoint, PubkeyHash, Script, Txid,
+};
+use quarry_node::wallet::{Branch, FeeRate, Payment, Wallet, WalletCoin, prepare, sign_prepared};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
@@ -36,7 +36,11 @@ fn signatures_are_low_s_deterministic_and_accepted_by_core() {
     let dir = tempfile::tempdir().expect("a directory can be created");
     let mut wallet = Wallet::create(dir.path().join("wallet.json"), None).expect("a wallet");
     let owned: Vec<PubkeyHash> = (0..20)
-        .map(|_| wallet.new_address(ChainId::ZERO, spec.coin_type, Branch::External).expect("an address"))
+        .map(|_| {
+            wallet
+                .new_address(ChainId::ZERO, spec.coin_type, Branch::External)
+                .expect("an address")
+        })
         .collect();
     let mut random = ChaCha20Rng::seed_from_u64(8);
     let mut inputs = 0;
@@ -68,12 +72,11 @@ fn signatures_are_low_s_deterministic_and_accepted_by_core() {
             fixed: coins.clone(),
             ..Payment::new(vec![(to, paid)], FeeRate::ZERO, owned[0], Vec::new())
         };
-        let signed = wallet
-            .pay(&spec, &payment)
-            .expect("the wallet can fund the transaction");
-        let again = wallet
-            .pay(&spec, &payment)
-            .expect("the wallet can fund the transaction");
+        let [signed, again] = [(); 2].map(|()| {
+            let prepared = prepare(&payment).expect("the wallet can fund the transaction");
+            sign_prepared(&spec, prepared, |hash| wallet.secret_key_for(hash))
+                .expect("the wallet has the keys")
+        });
         assert_eq!(signed.tx, again.tx, "RFC 6979: no randomness");
         let tx = Transaction::new(&signed.tx.to_bytes()).expect("Bitcoin Core decodes it");
         let data = PrecomputedTransactionData::new(&tx, &Vec::<TxOut>::new()).expect("legacy");

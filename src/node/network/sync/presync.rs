@@ -10,7 +10,7 @@
 //! # Guarantees
 //! - Headers that differ from the presync pass are released with probability 2^-32, provided that
 //!   the salt is secret.
-//! - A [`HeadersPresync`] never holds more than [`HeadersPresync::MAX_BYTES`] bytes.
+//! - A [`HeadersPresync`] never holds more than `MAX_BYTES` bytes.
 //! - The most-work chain always passes, if it proves enough work within 67 million headers.
 
 use std::collections::VecDeque;

@@ -103,7 +103,7 @@ impl Wallet {
 
     /// Reveals the addresses in `paid` that are among the next 1,000 of a branch or in an
     /// imported range, and all addresses before them. Imported ranges are extended to stay
-    /// [`GAP_LIMIT`] ahead. Returns whether the wallet gained addresses.
+    /// [`GAP_LIMIT`](super::hd::GAP_LIMIT) ahead. Returns whether the wallet gained addresses.
     ///
     /// # Errors
     /// Fails if the wallet file cannot be written.
@@ -328,10 +328,7 @@ impl Wallet {
     /// # Errors
     /// [`WalletError::Locked`], [`WalletError::WatchOnly`], or [`WalletError::Corrupt`] if the
     /// derived key does not match the address.
-    pub(crate) fn secret_key_for(
-        &self,
-        hash: &PubkeyHash,
-    ) -> Result<Option<SecretKey>, WalletError> {
+    pub fn secret_key_for(&self, hash: &PubkeyHash) -> Result<Option<SecretKey>, WalletError> {
         let Some(location) = self.address_index.get(hash) else {
             return Ok(None);
         };

@@ -149,7 +149,7 @@ impl PreparedTransaction {
 
 /// A signed transaction, ready for broadcast.
 #[derive(Debug, Clone)]
-pub(crate) struct SignedTransaction {
+pub struct SignedTransaction {
     /// The signed transaction.
     pub tx: Transaction,
     /// The transaction ID.
@@ -164,7 +164,7 @@ pub(crate) struct SignedTransaction {
 ///
 /// # Errors
 /// [`PaymentError::NotOurs`], [`PaymentError::Wallet`], [`PaymentError::Invalid`].
-pub(crate) fn sign_prepared(
+pub fn sign_prepared(
     spec: &ChainSpec,
     prepared: PreparedTransaction,
     key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
