@@ -166,21 +166,21 @@ fn corrupt_identity_key_is_moved_aside() {
     datadir.up(&["--no-mine"]);
 }
 
-/// If the journal has the wrong mode, the fix must name the journal and not the wallet file.
+/// A copy usually gives all files the wrong mode, so one fix covers them.
 ///
 /// Covers scenario W9.
 #[test]
-fn chmod_fix_names_the_world_readable_file() {
+fn one_chmod_fixes_all_files_of_a_wallet() {
     let (datadir, a, _) = DataDir::with_network();
-    for name in ["wallet.json", "wallet.json.sent"] {
-        let file = datadir.file(name);
-        let mut options = fs::OpenOptions::new();
-        options.append(true).create(true);
-        options.open(&file).expect("create the file");
-        fs::set_permissions(&file, PermissionsExt::from_mode(0o644))
-            .expect("the test owns the file");
-        assert_eq!(advice(&datadir), [format!("chmod 600 {}", file.display())]);
-        follow_advice(&datadir, name);
+    let files = ["wallet.json", "wallet.json.sent"].map(|name| datadir.file(name));
+    let fix = format!("chmod 600 {} {}", files[0].display(), files[1].display());
+    for wrong in [&files[..1], &files[1..], &files] {
+        for file in wrong {
+            fs::set_permissions(file, PermissionsExt::from_mode(0o644))
+                .expect("the test owns the file");
+        }
+        assert_eq!(advice(&datadir), [fix.as_str()]);
+        follow_advice(&datadir, "a world-readable wallet");
         assert!(datadir.run(&["list-addresses"]).ok().contains(&a));
     }
 }

@@ -10,8 +10,8 @@ use quarry_core::primitives::PubkeyHash;
 use zeroize::Zeroizing;
 
 use super::error::WalletError;
+use super::persist::format::WalletFile;
 use super::persist::io::WriteLock;
-use super::wallet::Wallet;
 
 /// How every wallet file begins.
 const HEADER: &[u8] = b"{\n  \"format\": \"quarry-wallet\"";
@@ -26,11 +26,11 @@ const MAX_DEPTH: usize = 6;
 pub(super) fn remove(
     data_dir: &Path,
     id: PubkeyHash,
-    live: Option<&Wallet>,
+    live: Option<(&Path, &WalletFile)>,
 ) -> Result<(), WalletError> {
     let resolve = |path: &Path| path.canonicalize().ok();
     // The next write replaces the wallet's own temporary file.
-    let own_files = live.map(|it| [resolve(it.path()), resolve(&temp_path(it.path()))]);
+    let own_files = live.map(|(path, _)| [resolve(path), resolve(&temp_path(path))]);
     let mut saved = Vec::new();
     for path in wallet_files(data_dir, MAX_DEPTH) {
         // A damaged file need not parse to give the phrase away.
@@ -45,9 +45,12 @@ pub(super) fn remove(
         }
         let inside = path.strip_prefix(data_dir).unwrap_or(&path);
         let is_in_snapshot = inside.iter().nth(1).is_some_and(|it| it == "snapshots");
-        let is_spare = |copy: &Wallet| live.is_some_and(|it| it.file.has_imports_of(&copy.file));
-        match is_in_snapshot.then(|| Wallet::open(&path).ok()).flatten() {
-            Some(copy) if is_spare(&copy) => saved.push((path, copy.file.without_keys())),
+        let is_spare = |copy: &WalletFile| live.is_some_and(|(_, it)| it.has_imports_of(copy));
+        match is_in_snapshot
+            .then(|| WalletFile::parse(&bytes, &path).ok())
+            .flatten()
+        {
+            Some(copy) if is_spare(&copy) => saved.push((path, copy.without_keys())),
             _ if has("\"phrase\": ") => return Err(WalletError::ClearCopy { path }),
             _ => {}
         }

@@ -8,11 +8,8 @@ use quarry_core::primitives::PubkeyHash;
 
 use super::error::WalletError;
 use super::paths::{three_files, wallets_dir};
-use super::persist::format::WalletFile;
-use super::persist::history::History;
-use super::persist::io::{FileHash, WriteLock};
+use super::persist::io::WriteLock;
 use super::persist::journal::{Journal, has_line_of};
-use super::wallet::Wallet;
 
 /// Fails unless the wallet `id` can be written to the path of `lock`. A journal or a history may remain
 /// there only from the same wallet, whose IDs it then keeps.
@@ -51,26 +48,9 @@ pub(super) fn collect_ids(
     journal.save(lock)
 }
 
-impl Wallet {
-    /// Writes `file` to the path of `lock`, and adds this wallet's journal and history to those that remain
-    /// there. The wallet file comes last, so an interrupted copy is no wallet.
-    pub(super) fn copy_to(
-        &self,
-        lock: &WriteLock,
-        file: &mut WalletFile,
-    ) -> Result<FileHash, WalletError> {
-        let mut journal = Journal::open(lock.path(), self.file.id)?;
-        journal.merge(&self.journal);
-        journal.save(lock)?;
-        // Later records win, so a surviving history goes after the copied one.
-        History::new(lock.path(), self.file.id).prepend(lock, self.history_file().lines()?)?;
-        file.save(lock)
-    }
-
-    /// Fails if one of the three files is mounted by itself, and so lies apart from the others.
-    pub(crate) fn check_mounts(&self) -> Result<(), WalletError> {
-        let mut files = three_files(&self.path).into_iter();
-        let mounted = files.find(|file| is_mount_point(file));
-        mounted.map_or(Ok(()), |path| Err(WalletError::Mounted { path }))
-    }
+/// Fails if one of the three files is mounted by itself, and so lies apart from the others.
+pub(crate) fn check_mounts(wallet: &Path) -> Result<(), WalletError> {
+    let mut files = three_files(wallet).into_iter();
+    let mounted = files.find(|file| is_mount_point(file));
+    mounted.map_or(Ok(()), |path| Err(WalletError::Mounted { path }))
 }

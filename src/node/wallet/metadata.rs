@@ -86,7 +86,7 @@ impl Wallet {
             check_length("comment", &sent.comment, MAX_COMMENT_BYTES)?;
             check_length("comment", &sent.to, MAX_COMMENT_BYTES)?;
         }
-        self.check_mounts()?;
+        super::files::check_mounts(&self.path)?;
         self.modify_journal(|journal, lock| journal.add(lock, chain, sent, key, is_settled))
     }
 

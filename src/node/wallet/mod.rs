@@ -51,6 +51,7 @@ pub use descriptor::with_checksum;
 pub(crate) use descriptor::{DerivedKey, Descriptor, DescriptorError};
 pub(crate) use error::PaymentError;
 pub use error::WalletError;
+pub(crate) use files::check_mounts;
 pub(crate) use keychain::addresses::AddressRanges;
 pub use keychain::addresses::{OwnedAddress, Source};
 pub use keychain::encryption::KdfParams;

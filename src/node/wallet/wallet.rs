@@ -23,6 +23,7 @@ use super::keychain::mnemonic::{self, Entropy};
 use super::keychain::secrets::{Unlocked, checked_plain_secret, put_secret};
 use super::persist::address_index::AddressIndex;
 use super::persist::format::WalletFile;
+use super::persist::history::History;
 use super::persist::io::{self, FileHash, FileStamp, WriteLock};
 use super::persist::journal::Journal;
 
@@ -227,6 +228,17 @@ impl Wallet {
     pub(crate) fn save_without_keys(&self, copy: &Path) -> Result<(), WalletError> {
         let mut file = self.file.without_keys();
         WriteLock::for_backup(copy, |lock| self.copy_to(lock, &mut file).map(drop))
+    }
+
+    /// Writes `file` to the path of `lock`, and adds this wallet's journal and history to those that remain
+    /// there. The wallet file comes last, so an interrupted copy is no wallet.
+    fn copy_to(&self, lock: &WriteLock, file: &mut WalletFile) -> Result<FileHash, WalletError> {
+        let mut journal = Journal::open(lock.path(), self.file.id)?;
+        journal.merge(&self.journal);
+        journal.save(lock)?;
+        // Later records win, so a surviving history goes after the copied one.
+        History::new(lock.path(), self.file.id).prepend(lock, self.history_file().lines()?)?;
+        file.save(lock)
     }
 
     /// Returns whether the wallet has a phrase or a descriptor. A copy in a snapshot has neither.

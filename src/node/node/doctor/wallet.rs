@@ -9,7 +9,7 @@ use quarry_core::consensus::ChainSpec;
 use super::leftovers::entries;
 use super::{DoctorReport, backup_path, move_aside_command, shell_word};
 use crate::node::datadir::DataDir;
-use crate::wallet::{Wallet, WalletError, three_files, wallet_name, wallets_dir};
+use crate::wallet::{Wallet, WalletError, check_mounts, three_files, wallet_name, wallets_dir};
 
 /// The commands that restore a wallet under its name, where it keeps its journal.
 struct Restore {
@@ -85,7 +85,7 @@ fn check_wallet(
     spec: Option<&ChainSpec>,
     restore: &Restore,
 ) -> Option<&'static str> {
-    let wallet = match opened.and_then(|it| it.check_mounts().map(|()| it)) {
+    let wallet = match opened.and_then(|it| check_mounts(file).map(|()| it)) {
         Ok(wallet) => wallet,
         Err(error) => {
             let (why, fix) = fix_for(&error, file, restore);

@@ -485,7 +485,7 @@ impl Wallet {
         branch: Branch,
         may_share: bool,
     ) -> Result<PubkeyHash, WalletError> {
-        self.check_mounts()?;
+        crate::wallet::files::check_mounts(&self.path)?;
         if self.file.next_import(coin_type, branch).is_some() {
             return self.next_address(coin_type, branch);
         }

@@ -65,7 +65,7 @@ impl Wallet {
         data_dir: &Path,
     ) -> Result<(), WalletError> {
         if passphrase.is_some() && self.unlocked.is_some() {
-            copies::remove(data_dir, self.file.id, Some(self))?;
+            copies::remove(data_dir, self.file.id, Some((&self.path, &self.file)))?;
         }
         self.modify(|file, unlocked| {
             if file.watch_only {

@@ -9,7 +9,7 @@ use quarry_core::primitives::{Amount, ChainId, OutPoint, PubkeyHash, Txid};
 use super::super::persist::journal::write_line;
 use super::super::testing::transaction;
 use super::super::{Branch, LOOKAHEAD, Outgoing, PaymentId, Wallet, WalletError, wallet_file};
-use super::{COIN_TYPE, cheap, encrypted, no_data_dir, plain, temp_wallet_path};
+use super::{COIN_TYPE, cheap, encrypted, no_data_dir, plain};
 
 const CHAIN: ChainId = ChainId::from_bytes([1; 32]);
 
@@ -210,15 +210,19 @@ fn key_that_version_3_has_freed_counts_as_used() {
 /// The backup and the phrase are older than the payment.
 #[test]
 fn restored_wallet_keeps_the_keys_that_the_data_directory_has() {
-    let (dir, mut wallet) = plain();
-    let (elsewhere, copy) = temp_wallet_path();
+    let (temporary, mut wallet) = plain();
+    let elsewhere = tempfile::tempdir().unwrap();
+    let (copy, dir) = (
+        elsewhere.path().join("copy.json"),
+        temporary.path().join("data"),
+    );
     wallet.back_up(&copy).unwrap();
     record_keyed(&mut wallet, 1);
     let phrase = wallet.recovery_phrase().unwrap();
-    let [from_file, from_phrase] = ["a", "b"].map(|it| wallet_file(dir.path(), it).unwrap());
+    let [from_file, from_phrase] = ["a", "b"].map(|it| wallet_file(&dir, it).unwrap());
     fs::remove_file(wallet.path()).unwrap();
-    Wallet::restore_file(&from_file, dir.path(), &copy).unwrap();
-    Wallet::restore(&from_phrase, dir.path(), &phrase, None, cheap()).unwrap();
+    Wallet::restore_file(&from_file, &dir, &copy).unwrap();
+    Wallet::restore(&from_phrase, &dir, &phrase, None, cheap()).unwrap();
     Wallet::restore_file(wallet.path(), elsewhere.path(), &copy).unwrap();
     for path in [&from_file, &from_phrase, wallet.path()] {
         assert!(has_key(path, "1"), "{path:?}");

@@ -18,6 +18,8 @@ fn draw(wallet: &mut Wallet, chain: ChainId, branch: Branch, count: u32) -> Vec<
 #[test]
 fn networks_share_addresses_only_beyond_a_hundred() {
     let (_dir, mut wallet) = plain();
+    // Every network mines to the first address.
+    draw(&mut wallet, REGTEST, Branch::External, 1);
     let mut regtest = draw(&mut wallet, REGTEST, Branch::External, 100);
     let first = draw(&mut wallet, DEV, Branch::External, 1)[0];
     assert!(!regtest.contains(&first));

@@ -359,9 +359,9 @@ fn wallet_that_was_only_read_shows_the_files_that_are_copied_over_it() {
     node.call("unloadwallet", json!(["shop"]));
     let wallets = node.dir.path().join("wallets");
     std::fs::remove_file(wallets.join("shop.json.sent")).unwrap();
-    for (dir, files, payments) in [(&old, 2, 0), (&new, 3, 1)] {
+    for (dir, payments) in [(&old, 0), (&new, 1)] {
         let copies: Vec<_> = std::fs::read_dir(dir).unwrap().flatten().collect();
-        assert_eq!(copies.len(), files, "a backup has no lock file");
+        assert_eq!(copies.len(), 3, "a backup has no lock file");
         for file in copies {
             std::fs::copy(file.path(), wallets.join(file.file_name())).unwrap();
         }
