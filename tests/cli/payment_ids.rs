@@ -289,3 +289,51 @@ fn files_that_are_copied_over_an_open_wallet_bring_their_ids() {
     let other_amount = format!("send --to {NOBODY} --amount 8 --id 2");
     run(&datadir, &other_amount).fails(1, &["another recipient or amount"]);
 }
+
+#[test]
+fn wallet_under_two_names_pays_an_id_once() {
+    let (datadir, elsewhere) = (regtest(), DataDir::new());
+    run(&datadir, "mine 110").ok();
+    let _node = datadir.up(&[]);
+    let copy = elsewhere.file("copy.json");
+    run(&datadir, &format!("rpc backupwallet {}", copy.display())).ok();
+    run(
+        &datadir,
+        &format!("rpc restorewallet twin {}", copy.display()),
+    )
+    .ok();
+    for id in 1..=5 {
+        let order = |name| format!("--wallet={name} send --to {NOBODY} --amount {id} --id {id}");
+        let receipts = std::thread::scope(|scope| {
+            let start = |name| {
+                scope.spawn({
+                    let (datadir, order) = (&datadir, order(name));
+                    move || run(datadir, &order).ok()
+                })
+            };
+            ["", "twin"].map(start).map(|it| it.join().unwrap())
+        });
+        assert_eq!(receipts[0], receipts[1]);
+        run(&datadir, "--wallet= mine 1").ok();
+        assert_eq!(run(&datadir, &order("twin")).ok(), receipts[0]);
+    }
+    assert_eq!(datadir.balance(NOBODY), "15");
+}
+
+#[test]
+fn restored_phrase_finds_the_fee_bump_of_an_id() {
+    let datadir = regtest();
+    let order = format!("send --to {NOBODY} --amount 7 --id 1");
+    run(&datadir, "mine 101").ok();
+    let _node = datadir.up(&[]);
+    let receipt = run(&datadir, &order).ok();
+    let bump = datadir.json(&["rpc", "bumpfee", receipt.lines().last().unwrap()]);
+    run(&datadir, "mine 7").ok();
+    let (restore, phrase) = (
+        ["--wallet=twin", "restore-wallet"],
+        run(&datadir, "wallet phrase").ok(),
+    );
+    datadir.run_with_input(&restore, &phrase).ok();
+    let repeated = run(&datadir, &format!("--wallet=twin {order} --wait")).ok();
+    assert_eq!(repeated.lines().last(), bump["txid"].as_str());
+}

@@ -219,7 +219,7 @@ pub(crate) enum Command {
     /// Replace the last blocks of a regtest chain with a branch that has more work
     #[command(after_help = examples::REORG)]
     Reorg(ReorgArgs),
-    /// Save and restore the chain, the mempool and the wallets, with or without a running node
+    /// Save and restore the chain, the mempool and the wallets' transactions, with or without a running node
     #[command(subcommand, after_help = examples::SNAPSHOT)]
     Snapshot(SnapshotCommand),
     /// Call a JSON-RPC method of the running node, like bitcoin-cli

@@ -1,13 +1,15 @@
 //! Keeps a wallet's file, journal and history together: where they are created, copied and used.
 
-use std::fs;
-use std::path::Path;
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
 
 use quarry_core::os::files::is_mount_point;
 use quarry_core::primitives::PubkeyHash;
+use zeroize::Zeroizing;
 
 use super::error::WalletError;
-use super::paths::{three_files, wallets_dir};
+use super::paths::{three_files, wallet_file, wallet_name, wallets_dir};
 use super::persist::io::WriteLock;
 use super::persist::journal::{Journal, has_line_of};
 
@@ -46,6 +48,29 @@ pub(super) fn collect_ids(
         }
     }
     journal.save(lock)
+}
+
+/// Returns the paths of the wallet `id` in the data directory: one for each name that it has there.
+pub(super) fn names_of(data_dir: &Path, id: PubkeyHash) -> Vec<PathBuf> {
+    let named = fs::read_dir(wallets_dir(data_dir)).into_iter().flatten();
+    let named = named.flatten().map(|entry| entry.path());
+    let named = named.filter(|path| wallet_name(path).is_some());
+    let is_it = |path: &PathBuf| {
+        // The ID is the fourth key. The phrase follows it.
+        let mut start = Zeroizing::new([0; 160]);
+        let read = |start| File::open(path).and_then(|mut file| file.read_exact(start));
+        path.is_file() && read(&mut *start).is_ok() && has_id(&*start, id)
+    };
+    named
+        .chain(wallet_file(data_dir, ""))
+        .filter(is_it)
+        .collect()
+}
+
+/// Returns whether the bytes of a wallet file, which may be damaged or cut off, have the wallet ID `id`.
+pub(super) fn has_id(bytes: &[u8], id: PubkeyHash) -> bool {
+    let text = format!("\"id\": \"{id}\"");
+    bytes.windows(text.len()).any(|it| it == text.as_bytes())
 }
 
 /// Fails if one of the three files is mounted by itself, and so lies apart from the others.

@@ -1,11 +1,13 @@
 //! Wallet metadata: address labels, transaction records and locked coins.
 
 use std::collections::{BTreeMap, HashSet};
+use std::path::Path;
 
 use itertools::Itertools;
 use quarry_core::primitives::{ChainId, OutPoint, PubkeyHash, Txid};
 
 use super::error::WalletError;
+use super::files::{check_mounts, names_of};
 use super::persist::format::LockedCoinRecord;
 use super::persist::history::History;
 use super::persist::io::WriteLock;
@@ -68,6 +70,22 @@ impl Wallet {
         self.journal.ids()
     }
 
+    /// Adopts the idempotency key `id` if this wallet has used it only under another name in `data_dir`.
+    pub(crate) fn adopt_id(
+        &mut self,
+        data_dir: &Path,
+        chain: ChainId,
+        id: &str,
+    ) -> Result<(), WalletError> {
+        for path in names_of(data_dir, self.file.id) {
+            if path != self.path && self.payment_ids().get(chain, id).is_none() {
+                let other = Journal::open(&path, self.file.id)?;
+                self.modify_journal(|journal, lock| journal.adopt_id(lock, &other, chain, id))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Records outgoing transactions in the journal, either before broadcast or after they were
     /// sent by other means. When the journal is compacted, `is_settled` is called on each recorded
     /// transaction, newest first, and those for which it returns `true` are dropped. `key` is the
@@ -86,7 +104,7 @@ impl Wallet {
             check_length("comment", &sent.comment, MAX_COMMENT_BYTES)?;
             check_length("comment", &sent.to, MAX_COMMENT_BYTES)?;
         }
-        super::files::check_mounts(&self.path)?;
+        check_mounts(&self.path)?;
         self.modify_journal(|journal, lock| journal.add(lock, chain, sent, key, is_settled))
     }
 

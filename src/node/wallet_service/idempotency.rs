@@ -1,6 +1,7 @@
 //! Idempotency keys: a request that repeats a key pays nothing, and gets the first receipt.
 
 use std::borrow::Cow;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, sha256};
@@ -31,11 +32,15 @@ pub fn check_payment_id(id: &str) -> Result<String, String> {
     }
 }
 
-/// A key, and what a request asks for under it.
+/// Locks by the first byte of a key's hash. A wallet's own lock does not cover its other names.
+static KEYS: [Mutex<()>; 256] = [const { Mutex::new(()) }; 256];
+
+/// A key, and what a request asks for under it. No other request has the key meanwhile.
 #[derive(Debug)]
 pub(crate) struct KeyedRequest {
     id: String,
     request: String,
+    _turn: MutexGuard<'static, ()>,
 }
 
 impl KeyedRequest {
@@ -47,7 +52,13 @@ impl KeyedRequest {
             bytes.extend(amount.units().to_le_bytes());
         }
         let request = hex::encode(sha256(&bytes));
-        Self { id, request }
+        let lock = &KEYS[usize::from(sha256(trim(&id).as_bytes())[0])];
+        let turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        Self {
+            id,
+            request,
+            _turn: turn,
+        }
     }
 
     /// Returns the receipt of the payment that has used the key, if there is one.
@@ -57,8 +68,10 @@ impl KeyedRequest {
     pub(crate) fn first_receipt(
         &self,
         context: &WalletContext,
-        open: &OpenWallet<'_>,
+        open: &mut OpenWallet<'_>,
     ) -> Result<Option<PaymentId>, Error> {
+        open.wallet
+            .adopt_id(&context.data_dir, open.chain, &self.id)?;
         let Some(first) = open.wallet.payment_ids().get(open.chain, &self.id) else {
             return Ok(None);
         };
@@ -70,7 +83,8 @@ impl KeyedRequest {
         let receipt = first.clone();
         // The restore of a snapshot can leave a key whose transaction the wallet no longer has.
         let fate = current.map_or(Fate::Dropped, |tx| Fate::of(context, open, &tx));
-        if !fate.state().has_failed() {
+        // Another name of the wallet may have paid since this one's sync.
+        if !fate.state().has_failed() || context.mempool.get_blocking(txid).is_some() {
             return Ok(Some(receipt));
         }
         if context.peers.is_chain_partial() {
@@ -88,11 +102,11 @@ impl KeyedRequest {
         &self.id
     }
 
-    pub(super) fn record(self, context: &WalletContext, signed: &SignedTransaction) -> PaymentId {
+    pub(super) fn record(&self, context: &WalletContext, signed: &SignedTransaction) -> PaymentId {
         PaymentId {
             chain: context.spec().chain_id(),
-            id: self.id,
-            request: self.request,
+            id: self.id.clone(),
+            request: self.request.clone(),
             txid: signed.txid,
             fee: signed.fee,
             change: signed.change.unwrap_or(Amount::ZERO),

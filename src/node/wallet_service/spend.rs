@@ -465,7 +465,10 @@ pub(crate) fn send(
         replaces: metadata.replaces,
         ..Outgoing::new(signed.tx.clone(), now)
     };
-    let key = metadata.key.map(|key| key.record(context, &signed));
+    let key = metadata
+        .key
+        .as_ref()
+        .map(|key| key.record(context, &signed));
     record_outgoing(context, open.wallet, open.tx_store, &[sent], key)?;
     let response = context
         .mempool

@@ -446,15 +446,41 @@ impl Journal {
         self.rewrite(lock)
     }
 
+    /// Returns the entry that gives this journal a key of `other`. The transaction comes with it, so that the
+    /// wallet recognises a fee bump. It is abandoned, because only the wallet that has paid sends it again.
+    fn adopted(&self, other: &Self, key: &PaymentId) -> Entry {
+        let is_new = self.sent().get(&key.chain, &key.txid).is_none();
+        let sent = other.sent().get(&key.chain, &key.txid).filter(|_| is_new);
+        Entry::Keyed {
+            key: key.clone(),
+            sent: sent.map(|sent| OutgoingRecord {
+                abandoned: true,
+                ..OutgoingRecord::of(key.chain, sent)
+            }),
+        }
+    }
+
+    /// Appends the key `id` of `other`, if that has it.
+    pub(crate) fn adopt_id(
+        &mut self,
+        lock: &WriteLock,
+        other: &Self,
+        chain: ChainId,
+        id: &str,
+    ) -> Result<(), WalletError> {
+        let entry = other
+            .ids()
+            .get(chain, id)
+            .map(|key| self.adopted(other, key));
+        self.append(lock, Vec::from_iter(entry))
+    }
+
     /// Adds to the in-memory state the idempotency keys that only `other` has.
     pub(crate) fn merge_ids(&mut self, other: &Self) {
         for key in other.ids().iter() {
-            if self
-                .ids()
-                .get(key.chain, &key.id)
-                .is_none_or(|it| it.id != key.id)
-            {
-                self.state.ids.insert(key.clone());
+            let known = self.ids().get(key.chain, &key.id);
+            if known.is_none_or(|it| it.id != key.id) {
+                self.state.apply(self.adopted(other, key));
             }
         }
     }
@@ -462,7 +488,6 @@ impl Journal {
     /// Adds to the in-memory state what only `other` has. Either journal may be the newer one, so a
     /// transaction that one has abandoned stays abandoned.
     pub(crate) fn merge(&mut self, other: &Self) {
-        self.merge_ids(other);
         for draw in other.state.draws.iter() {
             self.state.draws.insert(draw);
         }
@@ -473,6 +498,7 @@ impl Journal {
                 self.state.sent.abandon(chain, &sent.txid);
             }
         }
+        self.merge_ids(other);
     }
 
     fn render(&self) -> Vec<u8> {

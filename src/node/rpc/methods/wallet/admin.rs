@@ -156,7 +156,7 @@ pub(crate) const RESTOREWALLET: Method = Method {
         .with_example(r#""/backups/wallet.json""#),
         LOAD_ON_STARTUP,
     ],
-    description: "Restores and loads a wallet from a backup. It lacks the payment IDs that were used after the backup.",
+    description: "Restores and loads a wallet from a backup. Of the payment IDs that were used after the backup, it has those in this data directory.",
     result: "{\"name\": \"str\", \"warnings\"?: [\"str\", ...]} (object)",
     run: restorewallet,
 };
@@ -403,8 +403,8 @@ fn restorewallet(call: &Call<'_>) -> RpcResult {
     begin_addresses(call, &mut wallet)?;
     let loaded = call.context.wallet.load(name, wallet)?;
     update_startup_list(call, name)?;
-    let warning = "A backup lacks the payment IDs that were used after it was made. Repeating such \
-                   an order pays again.";
+    let warning = "A backup lacks the payment IDs that were used after it was made. The wallet \
+                   knows only those in this data directory.";
     Ok(json!({ "name": loaded.name(), "warnings": [warning] }))
 }
 

@@ -152,7 +152,7 @@ fn from_and_to(call: &Call<'_>) -> Result<(Option<PubkeyHash>, PubkeyHash), RpcE
 /// Parses the argument `id`, and returns it with the receipt of the payment that has used it.
 fn key_and_receipt(
     call: &Call<'_>,
-    open: &OpenWallet<'_>,
+    open: &mut OpenWallet<'_>,
     request: &SpendRequest,
 ) -> Result<(Option<KeyedRequest>, Option<PaymentId>), RpcError> {
     let Some(id) = call.args.text(ID.name) else {
