@@ -120,3 +120,34 @@ fn wallet_file_that_is_mounted_by_itself_pays_nothing() {
     );
     assert_eq!(datadir.balance(NOBODY), "0");
 }
+
+#[test]
+fn encrypted_wallet_gets_no_clear_copy_and_doctor_finds_an_old_one() {
+    let ((datadir, phrase), elsewhere) = (with_old_snapshot(), DataDir::new());
+    let (saved, backup) = (
+        datadir.file("regtest/snapshots/old/wallet.json"),
+        elsewhere.file("a"),
+    );
+    fs::copy(&saved, &backup).unwrap();
+    run(&datadir, "wallet passphrase").ok();
+    let _node = datadir.up(&[]);
+    let restore = |more: &[&str]| {
+        let words = [&["--wallet=twin", "restore-wallet"], more].concat();
+        datadir.run_with_input(&words, &phrase)
+    };
+    restore(&[]).fails(1, &["same wallet with a passphrase"]);
+    run(
+        &datadir,
+        &format!("rpc restorewallet twin {}", backup.display()),
+    )
+    .fails(1, &["same wallet with a passphrase"]);
+    restore(&["--encrypt"]).ok();
+    assert!(!has_phrase(&datadir, &phrase));
+    run(&datadir, "doctor").ok();
+    fs::copy(backup, saved).unwrap();
+    let found = run(&datadir, "doctor").stdout;
+    assert!(
+        found.contains("old/wallet.json has the recovery phrase"),
+        "{found}"
+    );
+}

@@ -95,7 +95,9 @@ pub(super) fn roll_back(
         if Wallet::open(&copy)?.has_keys() {
             match Wallet::restore_file(data_dir.join(file), data_dir, &copy) {
                 // The restore is committed, so it must end.
-                Err(error @ WalletError::Leftovers { .. }) => log::warn!("{error}"),
+                Err(
+                    error @ (WalletError::Leftovers { .. } | WalletError::EncryptedCopy { .. }),
+                ) => log::warn!("{error}"),
                 restored => drop(restored?),
             }
         }

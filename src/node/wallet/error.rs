@@ -28,7 +28,7 @@ pub enum WalletError {
         path: PathBuf,
     },
     /// The target path is vacant, but another wallet's journal or history lies beside it.
-    #[error("{} is missing, but its wallet has left {}; put the wallet file back, restore that wallet, move these files to where it is, or choose another name", .path.display(), .files.iter().map(|it| it.display()).join(" and "))]
+    #[error("{} is missing, but its wallet has left {}; put the wallet file back, restore that wallet, move these files to where it is, or choose another name; if that wallet is of no more use, delete them", .path.display(), .files.iter().map(|it| it.display()).join(" and "))]
     Leftovers {
         /// The path of the wallet file.
         path: PathBuf,
@@ -45,6 +45,12 @@ pub enum WalletError {
     #[error("{} has this wallet's recovery phrase in clear text, and may be the only copy of something in it; move that wallet or snapshot out of the data directory, or delete it, before you set a passphrase", .path.display())]
     ClearCopy {
         /// The other file.
+        path: PathBuf,
+    },
+    /// A restore would write the recovery phrase of an encrypted wallet in clear text.
+    #[error("{} is the same wallet with a passphrase, which a copy without one would defeat; use `restore-wallet --encrypt`, or restore into another data directory", .path.display())]
+    EncryptedCopy {
+        /// The encrypted wallet.
         path: PathBuf,
     },
     /// The path is a symbolic link.

@@ -101,8 +101,9 @@ impl Wallet {
     ) -> Result<Self, WalletError> {
         let entropy = Entropy::from_phrase(phrase)?;
         let prepare = |lock: &WriteLock, id| {
-            if passphrase.is_some() {
-                copies::remove(data_dir, id, None)?;
+            match passphrase {
+                Some(_) => copies::remove(data_dir, id, None)?,
+                None => copies::check_clear_copy(data_dir, id)?,
             }
             collect_ids(lock, id, data_dir)
         };
@@ -161,6 +162,9 @@ impl Wallet {
         io::create_parent_dir(path)?;
         let (lock, mut file) = (WriteLock::acquire(path)?, copied.file.clone());
         check_vacant(&lock, &file.id)?;
+        if !copied.is_encrypted() {
+            copies::check_clear_copy(data_dir, file.id)?;
+        }
         collect_ids(&lock, file.id, data_dir)?;
         let hash = copied.copy_to(&lock, &mut file)?;
         Self::of_file(path, file, hash, copied.unlocked)
@@ -239,6 +243,11 @@ impl Wallet {
         // Later records win, so a surviving history goes after the copied one.
         History::new(lock.path(), self.file.id).prepend(lock, self.history_file().lines()?)?;
         file.save(lock)
+    }
+
+    /// Returns the files in `data_dir` that have this wallet's recovery phrase in clear text.
+    pub(crate) fn clear_copies(&self, data_dir: &Path) -> Vec<PathBuf> {
+        copies::clear_copies(data_dir, self.file.id)
     }
 
     /// Returns whether the wallet has a phrase or a descriptor. A copy in a snapshot has neither.

@@ -40,7 +40,7 @@ pub(super) fn check_all(
                 phrase: quarry("restore-wallet"),
                 backup: from_backup(""),
             };
-            if let Some(protection) = check_wallet(found, opened, &file, spec, &restore) {
+            if let Some(protection) = check_wallet(found, dir, opened, &file, spec, &restore) {
                 let fact = format!("{}, {protection}", file.display());
                 found.facts.push(("Wallet", fact));
             }
@@ -61,7 +61,7 @@ pub(super) fn check_all(
             phrase: of_wallet(name, "restore-wallet"),
             backup: from_backup(name),
         };
-        let protection = check_wallet(found, Wallet::open(file), file, spec, &restore);
+        let protection = check_wallet(found, dir, Wallet::open(file), file, spec, &restore);
         healthy.extend(protection.map(|protection| format!("{name} ({protection})")));
     }
     if !healthy.is_empty() {
@@ -80,6 +80,7 @@ pub(super) fn check_all(
 /// encryption status.
 fn check_wallet(
     found: &mut DoctorReport,
+    dir: &DataDir,
     opened: Result<Wallet, WalletError>,
     file: &Path,
     spec: Option<&ChainSpec>,
@@ -93,6 +94,14 @@ fn check_wallet(
             return None;
         }
     };
+    if wallet.is_encrypted() {
+        for copy in wallet.clear_copies(dir.path()) {
+            let (copy, file) = (copy.display(), file.display());
+            let what = format!("{copy} has the recovery phrase of {file} in clear text");
+            let why = "the passphrase does not protect the wallet; set it again with `wallet passphrase`, which removes the keys from snapshots, and move any other copy out of the data directory";
+            found.problem(what, why, None);
+        }
+    }
     let lines = wallet.corrupt_journal_lines();
     if lines > 0 {
         let what = format!(
