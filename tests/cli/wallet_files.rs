@@ -2,7 +2,9 @@
 
 use std::fs;
 
+use serde_json::json;
 use test_support::cli::DataDir;
+use test_support::kept_alive::KeptAlive;
 
 use crate::life_cycle::{NOBODY, regtest, run};
 
@@ -73,8 +75,8 @@ fn restore_finds_coins_beyond_a_gap_of_a_thousand() {
     let datadir = regtest();
     run(&datadir, "create-wallet").ok();
     let node = datadir.up(&[]);
-    let mut client = test_support::kept_alive::KeptAlive::connect(&datadir.file("regtest"));
-    let draw = || client.call("getnewaddress", serde_json::json!([]));
+    let mut client = KeptAlive::connect(&datadir.file("regtest"));
+    let draw = || client.call("getnewaddress", json!([]));
     let last = std::iter::repeat_with(draw).nth(1_001).unwrap();
     run(
         &datadir,
@@ -149,5 +151,29 @@ fn encrypted_wallet_gets_no_clear_copy_and_doctor_finds_an_old_one() {
     assert!(
         found.contains("old/wallet.json has the recovery phrase"),
         "{found}"
+    );
+}
+
+#[test]
+fn restored_backup_skips_a_shared_address_that_has_been_paid() {
+    let (datadir, elsewhere) = (regtest(), DataDir::new());
+    run(&datadir, "create-wallet").ok();
+    let _dev = datadir.up(&["--chain", "dev", "--no-mine"]);
+    let mut dev = KeptAlive::connect(&datadir.file("dev"));
+    let drawn = [(); 102].map(|()| dev.call("getnewaddress", json!([])));
+    let _node = datadir.up(&[]);
+    let copy = elsewhere.file("copy.json");
+    run(&datadir, &format!("rpc backupwallet {}", copy.display())).ok();
+    let paid = run(&datadir, "rpc getnewaddress").ok();
+    assert_eq!(paid, drawn[100]);
+    run(&datadir, &format!("mine 1 --address {paid}")).ok();
+    run(
+        &datadir,
+        &format!("rpc restorewallet twin {}", copy.display()),
+    )
+    .ok();
+    assert_eq!(
+        run(&datadir, "--wallet=twin rpc getnewaddress").ok(),
+        drawn[101]
     );
 }

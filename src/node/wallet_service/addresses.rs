@@ -1,11 +1,43 @@
-//! Per-address views of a wallet: labels and common-ownership groups.
+//! A wallet's addresses: new ones, labels and common-ownership groups.
 
 use std::collections::{BTreeMap, HashMap};
 
 use quarry_core::primitives::{Amount, PubkeyHash};
 
+use super::context::WalletContext;
+use super::error::Error;
 use super::open::OpenWallet;
-use crate::wallet::Wallet;
+use crate::wallet::{Branch, Wallet};
+
+/// Draws an address that nobody has paid on this network, and gives it `label` unless that is empty.
+pub(crate) fn draw(
+    context: &WalletContext,
+    open: &mut OpenWallet<'_>,
+    branch: Branch,
+    label: &str,
+) -> Result<PubkeyHash, Error> {
+    // Another copy of the wallet may have drawn an address that networks share. Those are finite, and any
+    // other is new to the synced wallet.
+    loop {
+        let before = open.wallet.address_ranges(open.coin_type);
+        let hash = match label {
+            "" => open
+                .wallet
+                .new_address(open.chain, open.coin_type, branch)?,
+            _ => open
+                .wallet
+                .new_labelled_address(open.chain, open.coin_type)?,
+        };
+        if open.wallet.address_ranges(open.coin_type) == before && context.is_used(&hash)? {
+            context.check_shutdown()?;
+            continue;
+        }
+        if !label.is_empty() {
+            open.wallet.set_label(&[hash], label)?;
+        }
+        return Ok(hash);
+    }
+}
 
 /// The address book: each labelled or revealed receiving address, with its label (empty by default)
 /// and whether it belongs to the wallet.

@@ -5,6 +5,8 @@
 //! account xpub, so editing the journal cannot inject a foreign address. If the journal is lost,
 //! [`Wallet::discover`] recovers the addresses that have received funds.
 
+use std::collections::HashSet;
+
 use std::collections::BTreeSet;
 
 use quarry_core::keys::SecretKey;
@@ -453,6 +455,13 @@ fn used_beyond(
     Ok(end)
 }
 
+/// How many addresses of other networks a network skips. They shorten the run of its own unused
+/// addresses that a search passes. With fewer, light use of two networks would share addresses.
+const MAX_SKIPPED: usize = 100;
+/// The same for an address that gets a label, which the other networks would show too. A restore's wide
+/// search passes these.
+const MAX_SKIPPED_FOR_LABEL: usize = 10_000;
+
 impl Wallet {
     /// Returns an address that the network `chain` has not had yet, and that a search of that chain will
     /// reach. The change is durable when this returns.
@@ -466,7 +475,21 @@ impl Wallet {
         coin_type: u32,
         branch: Branch,
     ) -> Result<PubkeyHash, WalletError> {
-        self.draw_address(chain, coin_type, branch, true)
+        self.draw_address(chain, coin_type, branch, Some(MAX_SKIPPED))
+    }
+
+    /// Like [`Self::new_address`], for a receiving address that will get a label.
+    pub(crate) fn new_labelled_address(
+        &mut self,
+        chain: ChainId,
+        coin_type: u32,
+    ) -> Result<PubkeyHash, WalletError> {
+        self.draw_address(
+            chain,
+            coin_type,
+            Branch::External,
+            Some(MAX_SKIPPED_FOR_LABEL),
+        )
     }
 
     /// Reveals a change address that no network has had. The caller must avoid a gap.
@@ -475,7 +498,7 @@ impl Wallet {
         chain: ChainId,
         coin_type: u32,
     ) -> Result<PubkeyHash, WalletError> {
-        self.draw_address(chain, coin_type, Branch::Change, false)
+        self.draw_address(chain, coin_type, Branch::Change, None)
     }
 
     fn draw_address(
@@ -483,7 +506,7 @@ impl Wallet {
         chain: ChainId,
         coin_type: u32,
         branch: Branch,
-        may_share: bool,
+        max_skipped: Option<usize>,
     ) -> Result<PubkeyHash, WalletError> {
         crate::wallet::files::check_mounts(&self.path)?;
         if self.file.next_import(coin_type, branch).is_some() {
@@ -499,13 +522,8 @@ impl Wallet {
         let lock = WriteLock::acquire(&self.path)?;
         // Another process may have appended to the journal.
         self.refresh()?;
-        if may_share
-            && let Some(index) = self.journal.draws().shared_index(chain, coin_type, branch)
-            && let Some(account) = self
-                .file
-                .account(coin_type)
-                .filter(|it| index < it.next(branch))
-            && let Some(hash) = account.hashes(branch).and_then(|hash| hash(index))
+        if let Some(max_skipped) = max_skipped
+            && let Some((index, hash)) = self.shared_address(chain, coin_type, branch, max_skipped)
         {
             self.journal.append_drawn(&lock, draw(index), None)?;
             return Ok(hash);
@@ -522,6 +540,26 @@ impl Wallet {
             self.modify_journal(|journal, lock| journal.append_drawn(lock, draw(index), None))?;
         }
         Ok(hash)
+    }
+
+    /// Returns the address of other networks that `chain` must draw instead of a new one, if any. A label
+    /// holds on all networks, so an address that has one is taken.
+    fn shared_address(
+        &self,
+        chain: ChainId,
+        coin_type: u32,
+        branch: Branch,
+        max_skipped: usize,
+    ) -> Option<(u32, PubkeyHash)> {
+        let skipped = self.journal.draws().skipped(chain, coin_type, branch);
+        let mut shared = skipped.skip(max_skipped).peekable();
+        shared.peek()?;
+        let account = self.file.account(coin_type)?;
+        let labelled = self.file.labels.keys().filter_map(|it| self.source_of(it));
+        let labelled: HashSet<u32> = labelled.map(|(_, index)| index).collect();
+        let index = shared.find(|it| branch == Branch::Change || !labelled.contains(it))?;
+        let hash = account.hashes(branch)?(index)?;
+        (index < account.next(branch)).then_some((index, hash))
     }
 
     /// Returns whether another address may be recorded only in the journal. Their number stays

@@ -12,10 +12,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::wallet::keychain::hd::Branch;
 
-/// How many addresses of other networks a network skips. They shorten the run of its own unused
-/// addresses that a search passes. With fewer, light use of two networks would share addresses.
-const MAX_SKIPPED: usize = 100;
-
 /// The indexes `first..=last` of a branch, which one network has drawn.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Draw {
@@ -38,22 +34,24 @@ impl Draws {
         indexes.extend(draw.first..=draw.last);
     }
 
-    /// Returns the index that `chain` must draw instead of a new one, if any.
-    pub(crate) fn shared_index(
+    /// Returns the indexes that only other networks have drawn, in ascending order.
+    pub(crate) fn skipped(
         &self,
         chain: ChainId,
         coin_type: u32,
         branch: Branch,
-    ) -> Option<u32> {
-        let networks = self.0.get(&(coin_type, branch))?;
-        let drawn_here = networks.get(&chain);
-        let others = networks.iter().filter(|(other, _)| **other != chain);
+    ) -> impl Iterator<Item = u32> {
+        let networks = self.0.get(&(coin_type, branch));
+        let drawn_here = networks.and_then(|it| it.get(&chain));
+        let others = networks
+            .into_iter()
+            .flatten()
+            .filter(|(other, _)| **other != chain);
         let indexes = others
             .map(|(_, indexes)| indexes.iter().copied())
             .kmerge()
             .dedup();
-        let mut skipped = indexes.filter(|index| !drawn_here.is_some_and(|it| it.contains(index)));
-        skipped.nth(MAX_SKIPPED)
+        indexes.filter(move |index| !drawn_here.is_some_and(|it| it.contains(index)))
     }
 
     /// Returns the fewest draws that have all indexes.

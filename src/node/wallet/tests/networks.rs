@@ -49,3 +49,14 @@ fn phrase_finds_each_address_of_a_network_however_many_another_has_drawn() {
     restored.discover(COIN_TYPE, LOOKAHEAD, is_paid).unwrap();
     assert!(paid.iter().all(|hash| restored.owns(hash)));
 }
+
+#[test]
+fn label_keeps_an_address_on_its_network() {
+    let (_dir, mut wallet) = plain();
+    let dev = draw(&mut wallet, DEV, Branch::External, 103);
+    wallet.set_label(&dev[101..102], "customer").unwrap();
+    let labelled = wallet.new_labelled_address(REGTEST, COIN_TYPE).unwrap();
+    let regtest = draw(&mut wallet, REGTEST, Branch::External, 2);
+    assert_eq!(regtest[0], dev[102]);
+    assert!(!dev.contains(&labelled) && !dev.contains(&regtest[1]));
+}

@@ -178,35 +178,19 @@ pub(crate) fn checked_label(label: &str) -> Result<&str, RpcError> {
 }
 
 fn getnewaddress(call: &Call<'_>) -> RpcResult {
-    let label = label(call)?;
-    check_type(call)?;
-    let (chain, coin_type) = (
-        call.context.spec().chain_id(),
-        call.context.spec().coin_type,
-    );
-    // Sync first, so that an address already used by another copy of the wallet is skipped.
-    let hash = call.wallet()?.with_synced(|open| {
-        let hash = open
-            .wallet
-            .new_address(chain, coin_type, Branch::External)?;
-        if !label.is_empty() {
-            open.wallet.set_label(&[hash], label)?;
-        }
-        Ok(hash)
-    })?;
-    Ok(json!(call.context.address(hash)))
+    new_address(call, Branch::External, label(call)?)
 }
 
 fn getrawchangeaddress(call: &Call<'_>) -> RpcResult {
+    new_address(call, Branch::Change, "")
+}
+
+fn new_address(call: &Call<'_>, branch: Branch, label: &str) -> RpcResult {
     check_type(call)?;
-    let (chain, coin_type) = (
-        call.context.spec().chain_id(),
-        call.context.spec().coin_type,
-    );
-    let new = |open: &mut OpenWallet<'_>| {
-        Ok(open.wallet.new_address(chain, coin_type, Branch::Change)?)
-    };
-    let hash = call.wallet()?.with_synced(new)?;
+    let context = call.wallet_context();
+    // Sync first, so that an address already used by another copy of the wallet is skipped.
+    let draw = |open: &mut OpenWallet<'_>| Ok(addresses::draw(&context, open, branch, label)?);
+    let hash = call.wallet()?.with_synced(draw)?;
     Ok(json!(call.context.address(hash)))
 }
 
