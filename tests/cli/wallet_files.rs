@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::json;
-use test_support::cli::DataDir;
+use test_support::cli::{DataDir, wait_until};
 use test_support::kept_alive::KeptAlive;
 
 use crate::life_cycle::{NOBODY, regtest, run};
@@ -90,6 +90,12 @@ fn restore_finds_coins_beyond_a_gap_of_a_thousand() {
         datadir.json(&["--wallet", name, "get-balance"])["balance"].take()
     };
     assert_eq!(restore("with-node"), 101 * 50);
+    let laptop = regtest();
+    laptop.run_with_input(&["restore-wallet"], &phrase).ok();
+    let _laptop = laptop.up(&["--peer", node.summary["p2p"].as_str().unwrap()]);
+    wait_until("the download has brought the coins", || {
+        laptop.json(&["get-balance"])["balance"] == 101 * 50
+    });
     run(&datadir, "stop").ok();
     drop(node);
     assert_eq!(restore("without"), 101 * 50);

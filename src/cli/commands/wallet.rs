@@ -124,6 +124,9 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
         KdfParams::DEFAULT,
     )
     .or_fail()?;
+    wallet
+        .note_wide_search(context.spec.chain_id(), 0)
+        .or_fail()?;
     let found = if context.network().has_chain() {
         find_used(context, &mut wallet).map(Some)
     } else {
@@ -168,7 +171,7 @@ fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
     wallet.ensure_account(coin_type).or_fail()?;
     let client = WalletClient::connect(context)?;
     let lag = super::download::lag(&client.chain()?);
-    client.query::<Value>("rescanblockchain", json!([]))?;
+    client.balance(None)?;
     if let Some(lag) = lag {
         context.out.note(format_args!(
             "note: the node may find more addresses, because {lag}"

@@ -70,6 +70,23 @@ impl Wallet {
         self.journal.ids()
     }
 
+    /// Notes that a chain has been searched widely up to `height`. The first call asks for such searches on
+    /// all chains, as a wallet needs that was restored from its phrase.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn note_wide_search(&mut self, chain: ChainId, height: u32) -> Result<(), WalletError> {
+        self.modify_journal(|journal, lock| journal.append_searched(lock, chain, height))
+    }
+
+    /// Returns whether a restored wallet is due to search a chain widely. No node knows that it has the whole
+    /// chain, so the search is repeated whenever the height has doubled.
+    pub(crate) fn needs_wide_search(&self, chain: &ChainId, height: u32) -> bool {
+        let searched = self.journal.searched();
+        let last = searched.get(chain).copied().unwrap_or(0);
+        !searched.is_empty() && height > last.saturating_mul(2)
+    }
+
     /// Adopts the idempotency key `id` if this wallet has used it only under another name in `data_dir`.
     pub(crate) fn adopt_id(
         &mut self,

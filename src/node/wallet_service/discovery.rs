@@ -141,8 +141,21 @@ impl Discovery {
     }
 }
 
-/// Searches far beyond the lookahead, which is too slow for every load. Releases up to 0.7.0 left such gaps,
-/// because they gave each network only addresses that no other had drawn.
+/// Runs the wide search of a restored wallet if it is due, and no download is in progress.
+pub(super) fn search_if_restored(
+    context: &WalletContext,
+    wallet: &mut Wallet,
+) -> Result<(), Error> {
+    let (chain, height) = (context.spec().chain_id(), context.reader().tip().height);
+    if wallet.needs_wide_search(&chain, height) && !context.peers.is_chain_partial() {
+        search_widely(&context.reader().view(), wallet)?;
+        wallet.note_wide_search(chain, height)?;
+    }
+    Ok(())
+}
+
+/// Searches far beyond the lookahead, which is too slow for every load. Such gaps come from labelled
+/// addresses of other networks, and from releases up to 0.7.0, in which no networks shared an address.
 pub(super) fn search_widely(view: &ChainReader, wallet: &mut Wallet) -> Result<(), Error> {
     discover_derived(view, wallet, crate::limit(50_000, 2 * LOOKAHEAD)).map(drop)
 }

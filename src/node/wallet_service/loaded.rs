@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::address_cache::{AddressCache, AddressDisplay};
 use super::context::WalletContext;
-use super::discovery::search_widely;
+use super::discovery::{search_if_restored, search_widely};
 use super::error::Error;
 use super::fate::{ErasedRewards, PaymentEvent, Reporter};
 use super::index::Index;
@@ -488,6 +488,7 @@ impl State {
         if !std::mem::replace(coin_locks_loaded, true) {
             locked_coins.extend(wallet.locked_coins(&context.spec().chain_id()));
         }
+        search_if_restored(context, wallet)?;
         let sync_state = SyncState::sync_to_tip(sync_state, context, wallet)?;
         unlock_spent_coins(locked_coins, sync_state, wallet, context);
         let unlocked_until = if wallet.is_locked() {

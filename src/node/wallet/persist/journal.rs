@@ -18,6 +18,7 @@
 //!   rewritten atomically without the settled transactions. A node also compacts a large journal
 //!   once a good part of it has settled.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead, BufReader, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
@@ -69,6 +70,8 @@ pub(super) enum Entry {
     Revealed(RevealedAddress),
     /// Notes which network has drawn addresses.
     Drawn(Draw),
+    /// Notes up to which height a wallet that was restored from its phrase has searched a chain widely.
+    Searched { chain: ChainId, height: u32 },
 }
 
 /// An address revealed since the wallet file was last written.
@@ -111,6 +114,8 @@ struct JournalState {
     /// Revealed addresses, oldest first.
     revealed: Vec<RevealedAddress>,
     draws: Draws,
+    /// Empty unless the wallet was restored from its phrase.
+    searched: BTreeMap<ChainId, u32>,
 }
 
 impl Journal {
@@ -157,6 +162,19 @@ impl Journal {
 
     pub(crate) const fn draws(&self) -> &Draws {
         &self.state.draws
+    }
+
+    pub(crate) const fn searched(&self) -> &BTreeMap<ChainId, u32> {
+        &self.state.searched
+    }
+
+    pub(crate) fn append_searched(
+        &mut self,
+        lock: &WriteLock,
+        chain: ChainId,
+        height: u32,
+    ) -> Result<(), WalletError> {
+        self.append(lock, vec![Entry::Searched { chain, height }])
     }
 
     /// Appends a drawn address. It comes with `revealed` unless the wallet has it already.
@@ -369,6 +387,7 @@ impl Journal {
         let mut kept = JournalState {
             revealed: self.state.revealed.clone(),
             draws: self.state.draws.clone(),
+            searched: self.state.searched.clone(),
             ..JournalState::default()
         };
         for (source, is_saved) in [(&*self, false)].into_iter().chain(saved.zip(Some(true))) {
@@ -517,6 +536,9 @@ impl Journal {
         for draw in self.state.draws.iter() {
             write_line(&mut bytes, &self.wallet, &Entry::Drawn(draw));
         }
+        for (&chain, &height) in &self.state.searched {
+            write_line(&mut bytes, &self.wallet, &Entry::Searched { chain, height });
+        }
         bytes
     }
 }
@@ -543,6 +565,7 @@ impl JournalState {
             }
             Entry::Revealed(revealed) => self.revealed.push(revealed),
             Entry::Drawn(draw) => self.draws.insert(draw),
+            Entry::Searched { chain, height } => drop(self.searched.insert(chain, height)),
         }
     }
 }

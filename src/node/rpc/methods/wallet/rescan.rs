@@ -4,7 +4,6 @@ use serde_json::json;
 
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
-use crate::wallet_service::LoadedWallet;
 
 pub(crate) const RESCANBLOCKCHAIN: Method = Method {
     name: "rescanblockchain",
@@ -43,8 +42,7 @@ fn rescanblockchain(call: &Call<'_>) -> RpcResult {
         ));
     }
     let part = Some(start..=stop).filter(|heights| *heights != (0..=tip));
-    let rescan = |wallet: &LoadedWallet| wallet.rescan(&call.wallet_context(), part);
-    if !call.context.wallet.with_any(call.wallet, rescan)?? {
+    if !call.wallet()?.loaded.rescan(&call.wallet_context(), part)? {
         return Err(RpcError::new(code::MISC_ERROR, "Rescan aborted."));
     }
     Ok(json!({ "start_height": start, "stop_height": stop }))
