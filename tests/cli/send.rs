@@ -160,3 +160,22 @@ fn waiting_payment_is_not_repeated_without_a_new_id() {
         send(&moved, to, "--amount 7 --id another").ok();
     }
 }
+
+#[test]
+fn repeat_of_a_waiting_payment_that_has_the_only_coin_is_named() {
+    let (datadir, to) = regtest();
+    let _node = datadir.up(&[]);
+    let (outputs, options) = (
+        format!(r#"outputs={{"{to}":7}}"#),
+        r#"options={"locktime":500}"#,
+    );
+    datadir
+        .run(&["rpc", "--named", "send", &outputs, options])
+        .ok();
+    send(&datadir, to, "--amount 7").fails(1, &["nothing was sent", "same recipient and amount"]);
+    assert!(
+        send(&datadir, to, "--amount 6")
+            .stdout
+            .contains("Not enough funds")
+    );
+}

@@ -58,8 +58,8 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
         let by = args.id.as_ref().map_or("", |_| " by this attempt");
         Err(error.map_message(|text| format!("nothing was sent{by}: {text}")))
     })?;
-    // A payment with the same ID may have taken the funds.
-    if args.id.is_none() && funds.available.0 < args.amount {
+    // The same order may have taken the funds, which only the node can tell.
+    if args.id.is_none() && funds.reserved.0 == Amount::ZERO && funds.available.0 < args.amount {
         return not_enough_funds(
             context,
             &shortfall(context, &wallet, args.amount, from, &funds)?,

@@ -17,7 +17,7 @@ use crate::wallet::{
     Wallet, check_label,
 };
 use crate::wallet_service::OpenWallet;
-use crate::wallet_service::addresses::{groupings, labelled};
+use crate::wallet_service::addresses::{draw, groupings, labelled};
 
 /// The wildcard label, which cannot be assigned to an address.
 const ANY_LABEL: &str = "*";
@@ -189,8 +189,8 @@ fn new_address(call: &Call<'_>, branch: Branch, label: &str) -> RpcResult {
     check_type(call)?;
     let context = call.wallet_context();
     // Sync first, so that an address already used by another copy of the wallet is skipped.
-    let draw = |open: &mut OpenWallet<'_>| Ok(addresses::draw(&context, open, branch, label)?);
-    let hash = call.wallet()?.with_synced(draw)?;
+    let new = |open: &mut OpenWallet<'_>| Ok(draw(&context, open, branch, label)?);
+    let hash = call.wallet()?.with_synced(new)?;
     Ok(json!(call.context.address(hash)))
 }
 
