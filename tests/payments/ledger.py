@@ -11,6 +11,7 @@ from nodes import Node
 COIN = 100_000_000
 # The address of the key hash 0, which no wallet owns.
 NOBODY = "1111111111111111111114oLvT2"
+REGTEST_NOBODY = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8"
 
 OutPoint = tuple[str, int]
 
@@ -43,13 +44,16 @@ class Ledger:
     """Every block and transaction that the test has seen, on all branches."""
 
     def __init__(self) -> None:
-        self.owners = {NOBODY: "nobody"}
+        self.owners = {NOBODY: "nobody", REGTEST_NOBODY: "nobody"}
         self.transactions: dict[str, Transaction] = {}
         self.blocks: dict[str, Block] = {}
 
     def add(self, decoded: Any) -> str:
         inputs = [(it["txid"], it["vout"]) for it in decoded["vin"] if "txid" in it]
-        outputs = [(it["scriptPubKey"]["address"], satoshis(it["value"])) for it in decoded["vout"]]
+        # The output of regtest's genesis block has no address.
+        outputs = [
+            (it["scriptPubKey"].get("address", ""), satoshis(it["value"])) for it in decoded["vout"]
+        ]
         self.transactions[decoded["txid"]] = Transaction(inputs, outputs)
         return str(decoded["txid"])
 

@@ -6,8 +6,8 @@ import time
 from pathlib import Path
 
 from lan import Lan
-from ledger import NOBODY, Ledger
-from nodes import Node, Wallet, wait_for
+from ledger import NOBODY, REGTEST_NOBODY, Ledger
+from nodes import EASED, REGTEST, Node, Wallet, wait_for
 
 # Blocks that come faster than the target spacing raise the difficulty without bound. Above this
 # many hashes per block, mining waits for the clock.
@@ -15,8 +15,9 @@ MAX_BLOCK_WORK = 2**19
 
 
 class Network:
-    def __init__(self, binary: str, path: Path, lan: Lan | None) -> None:
-        self.binary, self.lan, self.ledger = binary, lan, Ledger()
+    def __init__(self, binary: str, path: Path, lan: Lan | None, chain: str = EASED) -> None:
+        self.binary, self.lan, self.chain, self.ledger = binary, lan, chain, Ledger()
+        self.nobody = REGTEST_NOBODY if chain == REGTEST else NOBODY
         # Also those that have left, or that were never a part of the network.
         self.created: list[Node] = []
         self.paths = (path / str(number) for number in itertools.count(1))
@@ -29,8 +30,14 @@ class Network:
 
     def create(self, wallet: Wallet) -> Node:
         host = self.lan.add() if self.lan else None
-        self.created.append(Node(self.binary, self.new_path(wallet), wallet, host))
+        self.created.append(Node(self.binary, self.new_path(wallet), wallet, host, self.chain))
         return self.created[-1]
+
+    def separate(self, name: str, chain: str = EASED) -> "Network":
+        """Creates another network, with its own nodes, LAN and ledger. The caller closes it."""
+        path = self.new_path(Wallet(name))
+        path.mkdir()
+        return Network(self.binary, path, Lan() if self.lan else None, chain)
 
     def close(self) -> None:
         for node in self.created:
@@ -51,7 +58,7 @@ class Network:
 
     def start(self, node: Node) -> None:
         """Starts a node without links, and reads the blocks that it mined while it was stopped."""
-        node.start("--hash-rate=0", f"--mining-address={NOBODY}", "--allow-peer=none")
+        node.start("--hash-rate=0", f"--mining-address={self.nobody}", "--allow-peer=none")
         self.ledger.read_blocks(node, node.tip())
 
     def stop(self, node: Node, how: signal.Signals = signal.SIGTERM) -> None:
@@ -92,10 +99,10 @@ class Network:
         for other in group:
             self.ledger.read_blocks(other, other.tip())
 
-    def mine(self, node: Node, count: int = 1, address: str = NOBODY) -> None:
+    def mine(self, node: Node, count: int = 1, address: str = "") -> None:
         if node.block_work() > MAX_BLOCK_WORK:
             self.wait_for_clock(node.header()["time"] + count + 1)
-        node.rpc("generatetoaddress", count, address)
+        node.rpc("generatetoaddress", count, address or self.nobody)
         self.sync(node)
 
     def wait_for_clock(self, timestamp: int) -> None:

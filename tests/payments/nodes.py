@@ -20,9 +20,10 @@ from lan import Host
 
 # Seconds for any one command or condition. This exceeds the wallet's rebroadcast interval.
 TIMEOUT = 150
+EASED, REGTEST = "eased", "regtest"
 # The nonce gives dev's genesis block a valid proof of work with these bits (16 hashes per block).
 EASED_RULES = {
-    "name": '"eased"',
+    "name": f'"{EASED}"',
     "pow_limit": '"200fffff"',
     "bits": '"200fffff"',
     "nonce": "10",
@@ -72,8 +73,10 @@ class Wallet:
 class Node:
     """A data directory with one wallet, and its node process while that runs."""
 
-    def __init__(self, binary: str, path: Path, wallet: Wallet, host: Host | None = None) -> None:
-        self.binary, self.wallet, self.host = binary, wallet, host
+    def __init__(
+        self, binary: str, path: Path, wallet: Wallet, host: Host | None = None, chain: str = EASED
+    ) -> None:
+        self.binary, self.wallet, self.host, self.chain = binary, wallet, host, chain
         self.has_moved = False
         self.variables: dict[str, str] = {}
         self.process: subprocess.Popen[str] | None = None
@@ -86,6 +89,9 @@ class Node:
     def use_new_directory(self, path: Path) -> None:
         self.path = path
         path.mkdir(mode=0o700)
+        if self.chain == REGTEST:
+            self.variables["QUARRY_CHAIN"] = REGTEST
+            return
         spec = self.run("--chain=dev", "chain", "show")
         for key, value in EASED_RULES.items():
             spec = re.sub(rf"(?m)^{key} = .*", f"{key} = {value}", spec)
@@ -128,13 +134,14 @@ class Node:
             if process.poll() is not None:
                 raise Failure(f"{self} exited with {process.returncode}; see its node.log")
             with suppress(FileNotFoundError):
-                self.info = parse((self.path / "eased/node.json").read_text())
+                self.info = parse((self.path / self.chain / "node.json").read_text())
                 # A killed node leaves its file behind.
                 return bool(self.info["pid"] == process.pid)
             return False
 
         wait_for(f"{self} to start", is_ready)
-        self.cookie = base64.b64encode((self.path / "eased/.cookie").read_bytes().strip()).decode()
+        cookie = (self.path / self.chain / ".cookie").read_bytes()
+        self.cookie = base64.b64encode(cookie.strip()).decode()
         info = self.rpc("getnodeinfo")
         self.peer_id: str = info["peerid"]
         ip = self.host.address if self.host else "127.0.0.1"

@@ -4,7 +4,6 @@ import re
 from contextlib import closing
 from dataclasses import replace
 
-from lan import Lan
 from ledger import COIN, NOBODY, Chain
 from network import Network
 from nodes import Failure, Node, Wallet, wait_for
@@ -15,12 +14,16 @@ LONG_FORK = 1_100
 FIXED = '[retarget]\nrule = "fixed"\n\n'
 
 
-def retry(order: Payment, txid: str, *, must_succeed: bool) -> str:
-    """Repeats an order, which must not pay again. Returns the error, if any."""
+def retry(order: Payment, txid: str, *, must_succeed: bool | None) -> str:
+    """Repeats an order, which must not pay again. Returns the error, if any.
+
+    If `must_succeed` is None, both the first receipt and an error are right.
+    """
     again = replace(order, flags=[flag for flag in order.flags if not flag.startswith("--wait")])
     again.begin()
     again.finish()
-    if again.txid not in ("", txid) or bool(again.result.get("success")) != must_succeed:
+    has_succeeded = bool(again.result.get("success"))
+    if again.txid not in ("", txid) or must_succeed not in (None, has_succeeded):
         raise Failure(f"the retry of {txid} has the wrong result: {again} {again.result}")
     return f"{again.outcome} {again.result}"
 
@@ -72,10 +75,7 @@ class Rollbacks:
 
         So many blocks need a fixed difficulty, and therefore a network of their own.
         """
-        path = self.network.new_path(Wallet("long-fork"))
-        path.mkdir()
-        lan = Lan() if self.network.lan else None
-        with closing(Network(self.network.binary, path, lan)) as network:
+        with closing(self.network.separate("long-fork")) as network:
             node, rival = (network.add(Wallet(name), side) for side, name in enumerate("ab"))
             for each in [node, rival]:
                 spec = each.path / "network.toml"

@@ -13,12 +13,15 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import ids
 from lan import Lan
 from liveness import LastPhase
 from network import Network
 from nodes import Failure, stop_on_signals, stopping
 from steps import Walk
 
+# A step of `ids` restarts nodes, so it takes much longer than a payment.
+PAYMENTS_PER_ID_STEP = 100
 OUTCOMES = [
     "reported",
     "arrived",
@@ -30,6 +33,8 @@ OUTCOMES = [
     "checks of a reported loss",
     "priced with deep coins",
     "priced without",
+    "retries of a confirmed order",
+    "retries of a removed order",
 ]
 
 
@@ -38,6 +43,8 @@ def run(binary: str, seed: int, payments: int, *, on_lan: bool) -> Walk:
     path = Path(tempfile.mkdtemp(prefix=f"quarry-payments-{seed}-"))
     walk, report = Walk(Network(binary, path, Lan() if on_lan else None), seed), None
     try:
+        if payments:
+            ids.run(walk, seed, payments // PAYMENTS_PER_ID_STEP)
         walk.run(payments)
         LastPhase(walk, seed).run()
         print(f"seed {seed}: {walk.outcomes['reported']} payments", flush=True)
