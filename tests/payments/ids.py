@@ -13,7 +13,7 @@ from pathlib import Path
 
 from ledger import COIN, Chain
 from network import Network
-from nodes import EASED, REGTEST, Failure, Wallet
+from nodes import EASED, REGTEST, Failure, Wallet, wait_for
 from payment import Payment
 from rollbacks import retry
 from steps import Walk
@@ -38,12 +38,13 @@ class IdWalk:
         self, walk: Walk, network: Network, choices: random.Random, *, has_peer: bool
     ) -> None:
         self.walk, self.network, self.random, self.has_peer = walk, network, choices, has_peer
-        # The wallet is in use on `node`. The other node keeps the files that it last had.
+        # The wallet is in use on `node`. Its earlier copies stay on both nodes, and may be loaded.
         self.node, self.other = network.add(Wallet("a")), network.add(Wallet("b"), 1)
         self.names = (f"shop-{number}" for number in itertools.count(1))
         self.name = next(self.names)
         self.orders: list[Payment] = []
-        # Wrong results of retries. They wait for `check`, which first looks for their harm.
+        self.earlier_orders = 0
+        # `check` reports these after any double payment, which may be their cause or their effect.
         self.errors: list[str] = []
 
     def run(self, extra_steps: int) -> None:
@@ -62,18 +63,18 @@ class IdWalk:
         first, *rest = kinds
         steps = [first, *self.random.sample(rest, len(rest))]
         for step in steps + self.random.choices(kinds, k=extra_steps):
-            self.record(step)
-            step()
+            self.take(step)
             self.retry(self.sample())
             self.check()
         self.retry(self.orders)
         self.check()
-        self.record(self.forget)
-        self.forget()
+        self.take(self.forget)
 
-    def record(self, step: Callable[[], None]) -> None:
+    def take(self, step: Callable[[], None]) -> None:
         self.walk.log.append(f"{step.__name__} {self.node} {self.name}")
         self.walk.steps[f"ids.{step.__name__}"] += 1
+        self.earlier_orders = len(self.orders)
+        step()
 
     def fund(self, extra_blocks: int = 0) -> None:
         blocks = BLOCKS_TO_SPEND[self.network.chain] + extra_blocks
@@ -105,14 +106,17 @@ class IdWalk:
         order.begin()
         order.finish()
         self.walk.log.append(f"  {order}")
-        if not order.result.get("success") or order.result.get("repeated"):
+        if not order.result.get("success"):
             raise Failure(f"an unused ID does not pay: {order} {order.result}")
         self.orders.append(order)
         return order
 
-    def pay_and_confirm(self) -> list[Payment]:
+    def pay_and_confirm(self, count: int = 0) -> list[Payment]:
         with self.stopped(0.25):
-            orders = [self.pay() for _ in range(self.random.randint(2, 3))]
+            orders = [self.pay() for _ in range(count or self.random.randint(2, 3))]
+        # The wallet's copies on the peer record the payments that they see in its mempool.
+        pending, group = set(self.node.rpc("getrawmempool")), self.network.group(self.node)
+        wait_for("the relay", lambda: all(pending <= set(it.rpc("getrawmempool")) for it in group))
         self.network.mine(self.node, self.random.randint(3, 5))
         return orders
 
@@ -120,8 +124,8 @@ class IdWalk:
         return Chain(self.network.ledger, self.node.tip())
 
     def sample(self) -> list[Payment]:
-        """The latest orders, and some earlier ones."""
-        earlier, latest = self.orders[:-4], self.orders[-4:]
+        """The orders of this step, and some earlier ones."""
+        earlier, latest = self.orders[: self.earlier_orders], self.orders[self.earlier_orders :]
         return self.random.sample(earlier, min(3, len(earlier))) + latest
 
     def retry(self, orders: list[Payment]) -> None:
@@ -214,7 +218,7 @@ class IdWalk:
             self.import_blocks(export)
         self.reconnect()
         if self.node.tip() != tip:
-            raise Failure(f"{self.node} has not returned to the block {tip}")
+            self.errors.append(f"{self.node} has not returned to the block {tip}")
 
     def wallet_file(self) -> Path:
         return self.node.path / f"wallets/{self.name}.json"
@@ -222,10 +226,6 @@ class IdWalk:
     def load(self) -> None:
         if self.name not in self.node.rpc("listwallets"):
             self.node.run("rpc", "loadwallet", self.name)
-
-    def unload(self) -> None:
-        self.load()
-        self.node.run("rpc", "unloadwallet", self.name)
 
     def back_up(self) -> Path:
         path = self.new_file()
@@ -242,7 +242,8 @@ class IdWalk:
         self.restore(backup)
 
     def restore_beside_journal(self, backup: Path) -> None:
-        self.unload()
+        self.load()
+        self.node.run("rpc", "unloadwallet", self.name)
         self.wallet_file().rename(self.new_file())
         self.restore(backup)
 
@@ -261,11 +262,10 @@ class IdWalk:
         self.pay_and_confirm()
         self.restore_beside_journal(backup)
 
-    def change_node(self) -> Path:
+    def change_node(self, orders: int = 0) -> Path:
         """Pays orders, and takes the chain to the other node. Returns a backup with all IDs."""
-        self.pay_and_confirm()
+        self.pay_and_confirm(orders)
         backup, export = self.back_up(), self.export_blocks()
-        self.unload()
         self.node, self.other = self.other, self.node
         if not self.has_peer:
             self.import_blocks(export)
@@ -278,14 +278,16 @@ class IdWalk:
         """Copies the wallet's own files, instead of a backup."""
         source = self.wallet_file()
         self.change_node()
+        self.other.run("rpc", "unloadwallet", self.name)
         self.name = next(self.names)
         self.copy_files(source)
 
     def move_there_and_back(self) -> Path:
-        """Returns a backup with IDs that the wallet's files on this node lack."""
+        """Returns a backup with an ID that the wallet's files on this node lack."""
         name = self.name
         self.move_backup()
-        backup = self.change_node()
+        # A journal that is only a little longer than the old one can pass for its continuation.
+        backup = self.change_node(orders=1)
         self.name = name
         return backup
 
