@@ -224,7 +224,7 @@ chaos-network: #- Random walks on node processes: SEEDS (20) of STEPS (250) from
 WALK = python3 -B tests/payments/walk.py
 WALK_ON_LAN = $(if $(shell unshare -rn ip link 2>/dev/null),unshare -rn $(WALK) --lan,$(WALK))
 
-chaos-payments: #- Pay through the command line on the release binary: SEEDS (20) random walks of PAYMENTS (500) from seed FIRST (1), JOBS (3) at once; then four miners, and orders that are retried
+chaos-payments: #- Pay through the command line on the release binary: SEEDS (20) random walks of PAYMENTS (500) from seed FIRST (1), JOBS (3) at once, with resets, restores and moves of wallets; then four miners, and orders that are retried
 	@deploy/setup tests
 	$(CARGO) build --release --locked
 	$(WALK_ON_LAN) --quarry "$(CARGO_TARGET_DIR)/release/quarry" --seeds $(or $(SEEDS),20) \
