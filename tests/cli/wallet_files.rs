@@ -78,6 +78,9 @@ fn restore_finds_coins_beyond_a_gap_of_a_thousand() {
     let mut client = KeptAlive::connect(&datadir.file("regtest"));
     let draw = || client.call("getnewaddress", json!([]));
     let last = std::iter::repeat_with(draw).nth(1_001).unwrap();
+    run(&datadir, &format!("mine 200 --address {NOBODY}")).ok();
+    let stale = datadir.file("stale.dat");
+    run(&datadir, &format!("export-blocks {}", stale.display())).ok();
     run(
         &datadir,
         &format!("mine 101 --address {}", last.as_str().unwrap()),
@@ -89,16 +92,23 @@ fn restore_finds_coins_beyond_a_gap_of_a_thousand() {
         datadir.run_with_input(&restore, &phrase).ok();
         datadir.json(&["--wallet", name, "get-balance"])["balance"].take()
     };
-    assert_eq!(restore("with-node"), 101 * 50);
-    let laptop = regtest();
-    laptop.run_with_input(&["restore-wallet"], &phrase).ok();
-    let _laptop = laptop.up(&["--peer", node.summary["p2p"].as_str().unwrap()]);
-    wait_until("the download has brought the coins", || {
-        laptop.json(&["get-balance"])["balance"] == 101 * 50
-    });
+    // The subsidy has halved at 150 and at 300.
+    let rewards = 99 * 25 + 2 * 25 / 2;
+    assert_eq!(restore("with-node"), rewards);
+    for is_stale in [false, true] {
+        let laptop = regtest();
+        if is_stale {
+            run(&laptop, &format!("import-blocks {}", stale.display())).ok();
+        }
+        laptop.run_with_input(&["restore-wallet"], &phrase).ok();
+        let _laptop = laptop.up(&["--peer", node.summary["p2p"].as_str().unwrap()]);
+        wait_until("the download has brought the coins", || {
+            laptop.json(&["get-balance"])["balance"] == rewards
+        });
+    }
     run(&datadir, "stop").ok();
     drop(node);
-    assert_eq!(restore("without"), 101 * 50);
+    assert_eq!(restore("without"), rewards);
 }
 
 #[test]
@@ -139,17 +149,15 @@ fn encrypted_wallet_gets_no_clear_copy_and_doctor_finds_an_old_one() {
     fs::copy(&saved, &backup).unwrap();
     run(&datadir, "wallet passphrase").ok();
     let _node = datadir.up(&[]);
-    let restore = |more: &[&str]| {
-        let words = [&["--wallet=twin", "restore-wallet"], more].concat();
-        datadir.run_with_input(&words, &phrase)
-    };
-    restore(&[]).fails(1, &["same wallet with a passphrase"]);
+    let restore = format!(r#"echo '{phrase}' | "$quarry" --wallet twin restore-wallet"#);
+    let without_passphrase = datadir.shell(&format!("unset QUARRY_PASSPHRASE; {restore}"));
+    without_passphrase.fails(1, &["same wallet with a passphrase"]);
     run(
         &datadir,
         &format!("rpc restorewallet twin {}", backup.display()),
     )
     .fails(1, &["same wallet with a passphrase"]);
-    restore(&["--encrypt"]).ok();
+    datadir.shell(&format!("{restore} --encrypt")).ok();
     assert!(!has_phrase(&datadir, &phrase));
     run(&datadir, "doctor").ok();
     fs::copy(backup, saved).unwrap();
@@ -166,12 +174,17 @@ fn restored_backup_skips_a_shared_address_that_has_been_paid() {
     run(&datadir, "create-wallet").ok();
     let _dev = datadir.up(&["--chain", "dev", "--no-mine"]);
     let mut dev = KeptAlive::connect(&datadir.file("dev"));
-    let drawn = [(); 102].map(|()| dev.call("getnewaddress", json!([])));
+    let drawn = [(); 102].map(|()| {
+        let address = dev.call("getnewaddress", json!([]));
+        dev.call("validateaddress", json!([address]))["scriptPubKey"].take()
+    });
+    let script =
+        |address: &str| datadir.json(&["rpc", "validateaddress", address])["scriptPubKey"].take();
     let _node = datadir.up(&[]);
     let copy = elsewhere.file("copy.json");
     run(&datadir, &format!("rpc backupwallet {}", copy.display())).ok();
     let paid = run(&datadir, "rpc getnewaddress").ok();
-    assert_eq!(paid, drawn[100]);
+    assert_eq!(script(&paid), drawn[100]);
     run(&datadir, &format!("mine 1 --address {paid}")).ok();
     run(
         &datadir,
@@ -179,7 +192,7 @@ fn restored_backup_skips_a_shared_address_that_has_been_paid() {
     )
     .ok();
     assert_eq!(
-        run(&datadir, "--wallet=twin rpc getnewaddress").ok(),
+        script(&run(&datadir, "--wallet=twin rpc getnewaddress").ok()),
         drawn[101]
     );
 }

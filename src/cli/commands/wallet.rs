@@ -125,7 +125,7 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     )
     .or_fail()?;
     wallet
-        .note_wide_search(context.spec.chain_id(), 0)
+        .schedule_wide_search(context.spec.chain_id(), 0)
         .or_fail()?;
     let found = if context.network().has_chain() {
         find_used(context, &mut wallet).map(Some)

@@ -11,7 +11,7 @@ use super::files::{check_mounts, names_of};
 use super::persist::format::LockedCoinRecord;
 use super::persist::history::History;
 use super::persist::io::WriteLock;
-use super::persist::journal::Journal;
+use super::persist::journal::{Journal, NextSearch};
 use super::persist::outgoing::Outgoing;
 use super::persist::payment_ids::{PaymentId, PaymentIds};
 use super::tx_store::TxRecord;
@@ -70,21 +70,30 @@ impl Wallet {
         self.journal.ids()
     }
 
-    /// Notes that a chain has been searched widely up to `height`. The first call asks for such searches on
-    /// all chains, as a wallet needs that was restored from its phrase.
+    /// Schedules the next wide search of a chain that is at `height`. The first call asks for such searches on
+    /// all chains, as a wallet needs that was restored from its phrase. No node knows that it has the whole
+    /// chain, so they are repeated at growing intervals.
     ///
     /// # Errors
     /// An I/O error.
-    pub fn note_wide_search(&mut self, chain: ChainId, height: u32) -> Result<(), WalletError> {
-        self.modify_journal(|journal, lock| journal.append_searched(lock, chain, height))
+    pub fn schedule_wide_search(&mut self, chain: ChainId, height: u32) -> Result<(), WalletError> {
+        let last = self.journal.searches().get(&chain);
+        let interval = last.map_or(1, |it| it.interval);
+        let next = NextSearch {
+            chain,
+            height: height.saturating_add(interval),
+            interval: if height == 0 {
+                1
+            } else {
+                interval.saturating_mul(4)
+            },
+        };
+        self.modify_journal(|journal, lock| journal.append_search(lock, next))
     }
 
-    /// Returns whether a restored wallet is due to search a chain widely. No node knows that it has the whole
-    /// chain, so the search is repeated whenever the height has doubled.
     pub(crate) fn needs_wide_search(&self, chain: &ChainId, height: u32) -> bool {
-        let searched = self.journal.searched();
-        let last = searched.get(chain).copied().unwrap_or(0);
-        !searched.is_empty() && height > last.saturating_mul(2)
+        let searches = self.journal.searches();
+        !searches.is_empty() && height >= searches.get(chain).map_or(1, |it| it.height)
     }
 
     /// Adopts the idempotency key `id` if this wallet has used it only under another name in `data_dir`.

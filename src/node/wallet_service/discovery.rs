@@ -149,7 +149,7 @@ pub(super) fn search_if_restored(
     let (chain, height) = (context.spec().chain_id(), context.reader().tip().height);
     if wallet.needs_wide_search(&chain, height) && !context.peers.is_chain_partial() {
         search_widely(&context.reader().view(), wallet)?;
-        wallet.note_wide_search(chain, height)?;
+        wallet.schedule_wide_search(chain, height)?;
     }
     Ok(())
 }

@@ -70,8 +70,16 @@ pub(super) enum Entry {
     Revealed(RevealedAddress),
     /// Notes which network has drawn addresses.
     Drawn(Draw),
-    /// Notes up to which height a wallet that was restored from its phrase has searched a chain widely.
-    Searched { chain: ChainId, height: u32 },
+    /// Schedules the next wide search of a wallet that was restored from its phrase.
+    Search(NextSearch),
+}
+
+/// When a chain is searched next, and how many blocks after that.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct NextSearch {
+    pub(crate) chain: ChainId,
+    pub(crate) height: u32,
+    pub(crate) interval: u32,
 }
 
 /// An address revealed since the wallet file was last written.
@@ -115,7 +123,7 @@ struct JournalState {
     revealed: Vec<RevealedAddress>,
     draws: Draws,
     /// Empty unless the wallet was restored from its phrase.
-    searched: BTreeMap<ChainId, u32>,
+    searches: BTreeMap<ChainId, NextSearch>,
 }
 
 impl Journal {
@@ -164,17 +172,16 @@ impl Journal {
         &self.state.draws
     }
 
-    pub(crate) const fn searched(&self) -> &BTreeMap<ChainId, u32> {
-        &self.state.searched
+    pub(crate) const fn searches(&self) -> &BTreeMap<ChainId, NextSearch> {
+        &self.state.searches
     }
 
-    pub(crate) fn append_searched(
+    pub(crate) fn append_search(
         &mut self,
         lock: &WriteLock,
-        chain: ChainId,
-        height: u32,
+        next: NextSearch,
     ) -> Result<(), WalletError> {
-        self.append(lock, vec![Entry::Searched { chain, height }])
+        self.append(lock, vec![Entry::Search(next)])
     }
 
     /// Appends a drawn address. It comes with `revealed` unless the wallet has it already.
@@ -387,7 +394,7 @@ impl Journal {
         let mut kept = JournalState {
             revealed: self.state.revealed.clone(),
             draws: self.state.draws.clone(),
-            searched: self.state.searched.clone(),
+            searches: self.state.searches.clone(),
             ..JournalState::default()
         };
         for (source, is_saved) in [(&*self, false)].into_iter().chain(saved.zip(Some(true))) {
@@ -536,8 +543,8 @@ impl Journal {
         for draw in self.state.draws.iter() {
             write_line(&mut bytes, &self.wallet, &Entry::Drawn(draw));
         }
-        for (&chain, &height) in &self.state.searched {
-            write_line(&mut bytes, &self.wallet, &Entry::Searched { chain, height });
+        for next in self.state.searches.values() {
+            write_line(&mut bytes, &self.wallet, &Entry::Search(*next));
         }
         bytes
     }
@@ -565,7 +572,7 @@ impl JournalState {
             }
             Entry::Revealed(revealed) => self.revealed.push(revealed),
             Entry::Drawn(draw) => self.draws.insert(draw),
-            Entry::Searched { chain, height } => drop(self.searched.insert(chain, height)),
+            Entry::Search(next) => drop(self.searches.insert(next.chain, next)),
         }
     }
 }

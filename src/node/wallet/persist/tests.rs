@@ -51,7 +51,7 @@ fn journal_keeps_its_entries_and_keys() {
         r##"{"freed": {KEY}}"##,
         r##"{"abandoned": {"chain": "#", "txid": "#"}}"##,
         r##"{"refused": {"chain": "#", "txid": "#"}}"##,
-        r##"{"searched": {"chain": "#", "height": 1}}"##,
+        r##"{"search": {"chain": "#", "height": 1, "interval": 4}}"##,
         r##"{"drawn": {"chain": "#", "coin_type": 1, "branch": "change", "first": 2, "last": 3}}"##,
         r##"{"issued": {"branch": "external", "coin_type": 1, "index": 2, "created": 3}}"##,
         r##"{"issued": {"branch": "change", "coin_type": 1, "index": 2, "created": 3}}"##,
