@@ -317,7 +317,13 @@ fn wallet_under_two_names_pays_an_id_once() {
         run(&datadir, "--wallet= mine 1").ok();
         assert_eq!(run(&datadir, &order("twin")).ok(), receipts[0]);
     }
-    assert_eq!(datadir.balance(NOBODY), "15");
+    let order = format!("send --to {NOBODY} --amount 6 --id 6");
+    let receipt = run(&datadir, &format!("--wallet=twin {order}")).ok();
+    run(&datadir, "--wallet=twin rpc unloadwallet").ok();
+    datadir.shell(r#"rm "$QUARRY_DATADIR"/wallets/twin.*"#).ok();
+    assert_eq!(run(&datadir, &order).ok(), receipt);
+    run(&datadir, "mine 1").ok();
+    assert_eq!(datadir.balance(NOBODY), "21");
 }
 
 #[test]

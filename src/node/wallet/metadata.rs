@@ -112,6 +112,22 @@ impl Wallet {
         Ok(())
     }
 
+    /// Gives a new idempotency key to this wallet's other names, so that it outlasts the deletion of one.
+    pub(crate) fn share_id(
+        &self,
+        data_dir: &Path,
+        chain: ChainId,
+        id: &str,
+    ) -> Result<(), WalletError> {
+        for path in names_of(data_dir, self.file.id) {
+            if path != self.path {
+                let lock = WriteLock::acquire(&path)?;
+                Journal::open(&path, self.file.id)?.adopt_id(&lock, &self.journal, chain, id)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Records outgoing transactions in the journal, either before broadcast or after they were
     /// sent by other means. When the journal is compacted, `is_settled` is called on each recorded
     /// transaction, newest first, and those for which it returns `true` are dropped. `key` is the
