@@ -232,6 +232,7 @@ fn errors_name_the_line_and_column() {
     let cases = [
         ("title = \"é\" ^x", "expected newline"),
         ("title =^\u{a0}\"t\"", "the line has the character U+00A0"),
+        ("title = \"t”^", "the line has the character U+201D"),
         ("title = ^“t”", "the line has the character U+201C"),
         (
             "[[step]]\naction = 'pay'\nfrom = 1\nto = 2\namount = 1\nlabel = 'a'\n[[step]]\naction = 'pay'\nfrom = 2\nto = 1\namount = 1\ndouble_spend = ^'a'",

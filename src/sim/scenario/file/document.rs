@@ -15,8 +15,9 @@ pub(super) fn parse(text: &str) -> Parsed<Spanned<DeValue<'_>>> {
     let table = DeTable::parse(text).map_err(|error| {
         let offset = text.floor_char_boundary(error.span().map_or(0, |span| span.start));
         // A no-break space or a curly quotation mark looks like no mistake at all.
-        let mut rest = text[offset..].chars().take_while(|c| *c != '\n');
-        let hint = rest
+        let start = text[..offset].rfind('\n').map_or(0, |end| end + 1);
+        let mut line = text[start..].chars().take_while(|c| *c != '\n');
+        let hint = line
             .find(|c| !c.is_ascii() && !c.is_alphanumeric())
             .map(|c| format!("; the line has the character U+{:04X}", u32::from(c)));
         Problem::new(
