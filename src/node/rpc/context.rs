@@ -91,13 +91,10 @@ struct NodePeers {
 }
 
 impl Peers for NodePeers {
-    fn has_any(&self) -> bool {
-        let network = self.network.as_ref();
-        network.is_some_and(|it| it.status().borrow().peers > 0)
-    }
-
     fn is_cut_off(&self) -> bool {
-        !self.has_any() && self.database.parent().is_some_and(has_had_peers)
+        let network = self.network.as_ref();
+        network.is_none_or(|it| it.status().borrow().peers == 0)
+            && self.database.parent().is_some_and(has_had_peers)
     }
 
     fn is_chain_partial(&self) -> bool {

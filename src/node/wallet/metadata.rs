@@ -96,34 +96,21 @@ impl Wallet {
         !searches.is_empty() && height >= searches.get(chain).map_or(1, |it| it.height)
     }
 
-    /// Adopts the idempotency key `id` if this wallet has used it only under another name in `data_dir`.
-    pub(crate) fn adopt_id(
+    /// Copies the idempotency key `id` between this wallet and its other names in `data_dir`, whichever has it.
+    pub(crate) fn share_id(
         &mut self,
         data_dir: &Path,
         chain: ChainId,
         id: &str,
     ) -> Result<(), WalletError> {
-        for path in names_of(data_dir, self.file.id) {
-            if path != self.path && self.payment_ids().get(chain, id).is_none() {
-                let other = Journal::open(&path, self.file.id)?;
-                self.modify_journal(|journal, lock| journal.adopt_id(lock, &other, chain, id))?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Gives a new idempotency key to this wallet's other names, so that it outlasts the deletion of one.
-    pub(crate) fn share_id(
-        &self,
-        data_dir: &Path,
-        chain: ChainId,
-        id: &str,
-    ) -> Result<(), WalletError> {
-        for path in names_of(data_dir, self.file.id) {
-            if path != self.path {
-                let lock = WriteLock::acquire(&path)?;
-                Journal::open(&path, self.file.id)?.adopt_id(&lock, &self.journal, chain, id)?;
-            }
+        let mut paths = names_of(data_dir, self.file.id);
+        paths.retain(|path| *path != self.path);
+        for path in paths {
+            let mut other = Journal::open(&path, self.file.id)?;
+            self.modify_journal(|journal, lock| journal.adopt_id(lock, &other, chain, id))?;
+            let lock = WriteLock::acquire(&path)?;
+            other.refresh()?;
+            other.adopt_id(&lock, &self.journal, chain, id)?;
         }
         Ok(())
     }

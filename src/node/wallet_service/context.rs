@@ -13,8 +13,6 @@ use crate::mempool::MempoolHandle;
 
 /// What wallets need to know about the network. The methods may read a file.
 pub(crate) trait Peers: Send + Sync {
-    fn has_any(&self) -> bool;
-
     /// Whether the node is about to get blocks that may change what has become of a payment.
     fn is_chain_partial(&self) -> bool;
 

@@ -71,7 +71,7 @@ impl KeyedRequest {
         open: &mut OpenWallet<'_>,
     ) -> Result<Option<PaymentId>, Error> {
         open.wallet
-            .adopt_id(&context.data_dir, open.chain, &self.id)?;
+            .share_id(&context.data_dir, open.chain, &self.id)?;
         let Some(first) = open.wallet.payment_ids().get(open.chain, &self.id) else {
             return Ok(None);
         };

@@ -493,10 +493,10 @@ pub(crate) fn send(
         });
     }
     open.has_sent = true;
-    let wallet = &*open.wallet;
-    if let Some(Err(error)) = id.map(|id| wallet.share_id(&context.data_dir, chain, id)) {
+    if let Some(Err(error)) = id.map(|id| open.wallet.share_id(&context.data_dir, chain, id)) {
         log::warn!(%txid, %error, "cannot give the payment's ID to another name of this wallet");
     }
+    let wallet = &*open.wallet;
     let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
     // The mempool event marks it as in the mempool. That path also detects outputs to addresses
     // revealed by another copy of the wallet.

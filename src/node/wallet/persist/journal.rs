@@ -486,7 +486,7 @@ impl Journal {
         }
     }
 
-    /// Appends the key `id` of `other`, if that has it.
+    /// Appends the key `id`, if only `other` has it.
     pub(crate) fn adopt_id(
         &mut self,
         lock: &WriteLock,
@@ -494,11 +494,9 @@ impl Journal {
         chain: ChainId,
         id: &str,
     ) -> Result<(), WalletError> {
-        let entry = other
-            .ids()
-            .get(chain, id)
-            .map(|key| self.adopted(other, key));
-        self.append(lock, Vec::from_iter(entry))
+        let is_new = self.ids().get(chain, id).is_none();
+        let key = other.ids().get(chain, id).filter(|_| is_new);
+        self.append(lock, Vec::from_iter(key.map(|it| self.adopted(other, it))))
     }
 
     /// Adds to the in-memory state the idempotency keys that only `other` has.
