@@ -213,7 +213,7 @@ fn restore_keeps_later_ids_for_a_peer_to_bring_their_payments_back() {
 }
 
 #[test]
-fn restore_on_regtest_forgets_ids_only_if_it_is_told_to() {
+fn restore_on_regtest_forgets_ids_only_with_the_option() {
     let datadir = regtest();
     let order = format!("send --to {NOBODY} --amount 7 --id 1");
     for line in ["mine 101", "snapshot save clean", &order] {
@@ -236,7 +236,7 @@ fn restore_on_regtest_forgets_ids_only_if_it_is_told_to() {
 }
 
 #[test]
-fn interrupted_restore_forgets_ids_only_if_it_was_told_to() {
+fn interrupted_restore_forgets_ids_only_with_the_option() {
     let datadir = regtest();
     let order = format!("send --to {NOBODY} --amount 7 --id 1");
     for line in ["mine 101", "snapshot save clean", &order] {

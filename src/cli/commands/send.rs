@@ -58,7 +58,7 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
         let by = args.id.as_ref().map_or("", |_| " by this attempt");
         Err(error.map_message(|text| format!("nothing was sent{by}: {text}")))
     })?;
-    // The same order may have taken the funds, which only the node can tell.
+    // The same order may have taken the funds, which only the node knows.
     if args.id.is_none() && funds.reserved.0 == Amount::ZERO && funds.available.0 < args.amount {
         return not_enough_funds(
             context,

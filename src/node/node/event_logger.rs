@@ -22,7 +22,7 @@ const LINES_PER_HOUR: u32 = 600;
 /// returns. A download or a deep reorg has more, and logs its progress or result instead.
 const BLOCK_LINES: (u64, Duration) = (1_000, Duration::from_secs(100));
 
-/// Tells the terminal UI of a reorg, without a subscription that would keep blocks in memory.
+/// Notifies the terminal UI of a reorg, without a subscription that would keep blocks in memory.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Notice {
     /// Height of the last common block.
