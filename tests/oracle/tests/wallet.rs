@@ -68,10 +68,8 @@ fn signatures_are_low_s_deterministic_and_accepted_by_core() {
         let to = PubkeyHash::from_bytes([random.next_u32() as u8; 20]);
         let paid =
             Amount::from_units(1 + random.next_u64() % (COIN / 2)).expect("the value is small");
-        let payment = Payment {
-            fixed: coins.clone(),
-            ..Payment::new(vec![(to, paid)], FeeRate::ZERO, owned[0], Vec::new())
-        };
+        let mut payment = Payment::new(vec![(to, paid)], FeeRate::ZERO, owned[0], Vec::new());
+        payment.fixed.clone_from(&coins);
         let [signed, again] = [(); 2].map(|()| {
             let prepared = prepare(&payment).expect("the wallet can fund the transaction");
             sign_prepared(&spec, prepared, |hash| wallet.secret_key_for(hash))
