@@ -9,10 +9,6 @@ bench-import: #- Time block file imports against Bitcoin Core's kernel and QUARR
 	$(CARGO) build --release --locked $(ORACLE) --bin kernel_import
 	QUARRY_KERNEL_IMPORT="$(CARGO_TARGET_DIR)/release/kernel_import" $(CARGO) bench --profile release --locked --bench import
 
-bench-propagation: #- Measure block propagation through ten nodes; QUARRY_BENCH_BLOCKS (20)
-	@deploy/setup
-	$(CARGO) bench --profile release --locked --bench propagation
-
 bench-slow-link: #- Time a 480 KB block over slow links, and count its bytes; QUARRY_BENCH="200kbit line" selects cases
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench slow_link
@@ -22,7 +18,7 @@ bench-shared-link: #- Sync from one peer and from eight behind one slow link; ne
 	$(CARGO) build --release --locked
 	unshare -rn python3 -B benches/long_chain/shared_link.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
 
-bench-shapes: #- Relay blocks and payments among 24 nodes behind a hub and on a LAN; needs nft; ARGS="--shape hub --rounds 5" selects, BINARY replaces the build, QUARRY_BITCOIND adds Bitcoin Core
+bench-shapes: #- Time blocks and payments among 12 nodes over delayed links; needs nft; ARGS="--shape hub --delay 0" selects, BINARY replaces the build, QUARRY_BITCOIND adds Bitcoin Core
 	@deploy/setup tests
 	$(if $(BINARY),,$(CARGO) build --release --locked)
 	unshare -rn python3 -B benches/long_chain/shapes.py --quarry "$(or $(BINARY),$(CARGO_TARGET_DIR)/release/quarry)" $(ARGS)
