@@ -5,6 +5,7 @@ mod blocks_versions;
 mod compact_blocks;
 mod fixture;
 mod floods;
+mod gossip;
 mod isolated;
 mod libp2p_pitfalls;
 mod mock_peer;

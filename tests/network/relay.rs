@@ -165,7 +165,7 @@ async fn nodes_of_different_chains_do_not_connect() {
     }
 }
 
-/// A transaction submitted while the node has no peers is rebroadcast later.
+/// A transaction submitted while the node has no peers reaches the first peer.
 #[tokio::test(flavor = "multi_thread")]
 async fn transaction_submitted_without_peers_is_relayed_later() {
     let a = Node::new(&[]).await;
@@ -185,8 +185,8 @@ async fn transaction_submitted_without_peers_is_relayed_later() {
     b.stop().await;
 }
 
-/// Gossip announces a transaction once, and only its origin rebroadcasts it. A new peer must
-/// therefore obtain it through mempool sync.
+/// Gossip announces a transaction once. A new peer must therefore
+/// obtain it through mempool sync.
 ///
 /// ```text
 /// origin ── keeper ── new_peer      the origin stops before the new peer starts
@@ -248,7 +248,6 @@ async fn mempools_sync_across_a_healed_partition() {
     }
 }
 
-/// The origin stops, so that its rebroadcast cannot return the transaction.
 #[tokio::test(flavor = "multi_thread")]
 async fn transaction_evicted_by_invalidateblock_returns_after_reconsiderblock() {
     let keeper = Node::new(&[]).await;

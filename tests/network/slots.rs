@@ -10,16 +10,17 @@ use futures::future::join_all;
 use libp2p::identity::Keypair;
 use quarry_core::primitives::Encode;
 use quarry_node::mempool::TxSource;
-use quarry_node::wire::{Protocol, Response, decode_transaction_batch};
+use quarry_node::wire::{Protocol, Response, encode_transaction_batch};
 use test_support::block::{signed, to_us};
-use test_support::node::{Node, agree, all_hold, pay, spec, until};
+use test_support::node::{LIMIT, Node, agree, spec, until};
+use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use crate::fixture::Fixture;
 use crate::isolated::{isolated, resident};
 use crate::mock_peer::{
-    Control, IHave, MockPeer, Rpc, Stream, accept, honest, negotiate, protocol_id, read_frame,
-    status, write_frame,
+    Control, IHave, MockPeer, Received, Rpc, Stream, accept, honest, negotiate, protocol_id,
+    read_frame, status, write_frame,
 };
 
 const SLOTS: usize = 112;
@@ -103,50 +104,66 @@ fn one_address_may_fill_the_slots_but_keeps_nobody_else_out() {
 
 /// Covers scenario P8.
 #[test]
-fn many_public_peers_get_small_batches_and_download_a_large_transaction() {
+fn large_transactions_reach_a_hundred_peers_but_do_not_pile_up_for_one_that_reads_nothing() {
+    const COUNT: usize = 20;
     isolated(|test_env| async move {
         let fixture = Fixture::new(test_env).await;
-        let peers = vec![fixture.address().to_string()];
-        let home = Node::start_with(spec(), None, |config| config.peers = peers).await;
-        agree("the home has the coins", &[&fixture.victim, &home]).await;
         let mut class = Vec::new();
         for _ in 0..99 {
             class.push(fixture.join(&Keypair::generate_ed25519()).await);
         }
-        let (first, coins) = fixture.coins.split_first().expect("there are coins");
-        let large = signed(
-            first.outpoint,
-            vec![to_us((first.value - 50_000) / 1_000); 1_000],
-        );
-        assert!(large.encoded_len() > 30_000);
-        let payments: Vec<_> = coins.iter().map(|coin| pay(*coin, 1_000)).collect();
-        let all = payments.into_iter().chain([large]).collect();
-        let results = fixture
-            .witness
-            .mempool
-            .submit_many(all, TxSource::Local)
-            .await;
-        assert!(results.iter().all(Result::is_ok), "{results:?}");
-        all_hold("all transactions", fixture.coins.len(), &[&home]).await;
-
-        let topic = fixture.topic("txs");
-        let batches = || {
-            let messages = class[0]
-                .published()
-                .into_iter()
-                .filter(|it| it.topic == topic);
-            messages.filter_map(|it| it.data)
+        let (sender, mut unread) = mpsc::unbounded_channel();
+        let status = Response::Status(status(fixture.victim.chain.reader()));
+        let serve = move |mut stream: Stream| {
+            let (sender, status) = (sender.clone(), status.encode(Protocol::Status));
+            tokio::spawn(async move {
+                let name = accept(&mut stream).await.unwrap_or_default();
+                if name.starts_with("/meshsub/") {
+                    let _ = sender.send(stream);
+                } else if name.ends_with("/status/1") && read_frame(&mut stream).await.is_ok() {
+                    let _ = write_frame(&mut stream, &status).await;
+                    let _ = stream.close().await;
+                }
+            });
         };
-        let count = |data: Vec<u8>| decode_transaction_batch(&data).expect("it is valid").len();
-        until("the payments are gossiped", || {
-            batches().map(count).sum::<usize>() >= coins.len()
-        })
-        .await;
-        let largest = batches().map(|data| data.len()).max();
-        assert!(
-            !fixture.test_env.is_public() || largest < Some(6_000),
-            "{largest:?}"
-        );
+        let key = Keypair::generate_ed25519();
+        let mut idle = MockPeer::connect_with(fixture.address(), &key, serve).await;
+        for name in ["txs", "blocks"] {
+            assert!(idle.gossip(&Rpc::join(&fixture.topic(name))).await);
+        }
+        let mesh = || fixture.victim.network.status().borrow().metrics.mesh_blocks;
+        until("all peers are in the mesh", || mesh() == 101).await;
+
+        let has = |rpc: &Rpc, data: &[u8]| rpc.publish.iter().any(|it| it.data() == data);
+        let mut last = Vec::new();
+        for coin in &fixture.coins[..COUNT] {
+            let outputs = vec![to_us((coin.value - 100_000) / 2_900); 2_900];
+            let large = signed(coin.outpoint, outputs);
+            assert!(large.encoded_len() > 98_000);
+            last = encode_transaction_batch([&large], 0);
+            let submitted = fixture.witness.mempool.submit(large, TxSource::Local);
+            submitted.await.expect("it is valid");
+            let arrived = |it: &Received| it.gossip.iter().any(|rpc| has(rpc, &last));
+            until("the class has it", || {
+                class.iter().all(|peer| peer.received(arrived))
+            })
+            .await;
+        }
+
+        let mut stream = unread.recv().await.expect("the node gossips");
+        let mut count = 0;
+        let read = async {
+            loop {
+                let rpc = Rpc::read(&mut stream).await.expect("the stream is open");
+                count += rpc.publish.len();
+                if has(&rpc, &last) {
+                    return;
+                }
+            }
+        };
+        timeout(LIMIT, read).await.expect("the newest has waited");
+        // Six fit into this peer's share of the queues, and three or four into the stream.
+        assert!(!fixture.test_env.is_public() || count <= 12, "{count}");
     });
 }
 

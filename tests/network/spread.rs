@@ -8,7 +8,7 @@ use libp2p::identity::Keypair;
 use quarry_core::primitives::{BlockHeader, Encode, OutPoint, Transaction};
 use quarry_node::mempool::ImportOptions;
 use quarry_node::mempool::{Policy, Saved, TxSource, write_saved};
-use quarry_node::wire::{BlockGossip, BlockTransactionsRequest, Request};
+use quarry_node::wire::BlockGossip;
 use test_support::block::{signed, to_us};
 use test_support::node::{Node, OwnCoin, agree, all_hold, holds_within, pay, until};
 
@@ -149,17 +149,11 @@ async fn downloaded_transaction_keeps_its_age_and_one_about_to_expire_stays_behi
     second.stop().await;
 }
 
-/// The first node has used up its downloads from new peers, so only a repair fetches the payment.
 #[tokio::test(flavor = "multi_thread")]
 async fn repair_does_not_wait_for_gossip_of_what_is_older_than_the_connection() {
     let (first, second, coins) = pair(73).await;
-    let mut others = Vec::new();
-    for _ in 0..4 {
-        let other = Node::new(&[&first]).await;
-        all_hold("the first download", 1, &[&other]).await;
-        others.push(other);
-    }
-    let late = others.pop().expect("there are four");
+    let late = Node::new(&[&first]).await;
+    all_hold("the first download", 1, &[&late]).await;
     late.network.set_active(false).await;
     until("the node has left", || late.peers() == 0).await;
     let missed = pay(coins[0], 1_000);
@@ -177,7 +171,7 @@ async fn repair_does_not_wait_for_gossip_of_what_is_older_than_the_connection() 
     }
     let entry = first.mempool.entry(missed.txid()).await;
     assert!(entry.is_some(), "the repair has left the payment to gossip");
-    for node in others.into_iter().chain([first, second, late]) {
+    for node in [first, second, late] {
         node.stop().await;
     }
 }
@@ -238,36 +232,6 @@ async fn hub_sends_every_grafted_peer_a_compact_block() {
         until("the hub connects it", || hub.tip().1 == block.hash()).await;
     }
     hub.stop().await;
-}
-
-/// No mempool has the transactions, so each compact block would cost a request.
-#[tokio::test(flavor = "multi_thread")]
-async fn small_blocks_are_published_in_full_while_a_peer_keeps_lacking_transactions() {
-    let node = Node::new(&[]).await;
-    let transactions = payments(&node.mine_coins(0, 20).await);
-    let network = node.spec.chain_id().short();
-    let (key, responder) = (Keypair::generate_ed25519(), honest(node.chain.reader()));
-    let mut peer = MockPeer::connect(node.socket(), &key, responder).await;
-    assert!(
-        peer.gossip(&Rpc::join(&format!("/quarry/{network}/blocks/1")))
-            .await
-    );
-    until("the peer connects", || node.peers() == 1).await;
-    for (transactions, is_whole) in transactions.chunks(10).zip([false, true]) {
-        let block = node.mine_payments(1, transactions.to_vec()).await;
-        until("the block is announced", || {
-            !announced(&peer, block.header).is_empty()
-        })
-        .await;
-        let message = &announced(&peer, block.header)[0];
-        assert_eq!(matches!(message, BlockGossip::Whole(_)), is_whole);
-        let request = BlockTransactionsRequest::new(block.hash(), vec![1]).expect("it is valid");
-        let request = Request::BlockTransactions(request);
-        for _ in 0..20 {
-            peer.send_and_receive(&network, &request).await;
-        }
-    }
-    node.stop().await;
 }
 
 /// Twelve compact blocks in 10 s use up the quota for reconstructions that need a request.

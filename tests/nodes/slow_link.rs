@@ -7,9 +7,7 @@ use test_support::shaped_network::{FLAGS, Link, MinedBlock, Network};
 
 use crate::support::Node;
 
-/// Size of a block that is announced as a compact block.
 const LARGE_BLOCK: u64 = 480_000;
-/// Size of a block that is gossiped in full to allowed peers.
 const SMALL_BLOCK: u64 = 60_000;
 /// Bytes allowed for statuses and pings, which are significant only next to a small block.
 const STATUS_ALLOWANCE: u64 = 4_000;
@@ -128,14 +126,13 @@ fn block_that_two_new_peers_announce_is_downloaded_once() {
 
 /// A status that reports the new tip must not start a download while gossip delivers the block.
 #[test]
-fn block_gossiped_in_full_is_not_also_downloaded() {
+fn small_block_is_not_also_downloaded() {
     let (_nodes, network) = start(2, link(200));
     network.connect(&[(0, 1)]);
     let block = network.mine(SMALL_BLOCK);
     assert_arrives_once(&network, &block, STATUS_ALLOWANCE);
 }
 
-/// In full, these blocks would queue for longer than the miner holds its status back.
 #[test]
 fn burst_of_small_blocks_is_sent_once() {
     let (_nodes, network) = start(2, link(500));

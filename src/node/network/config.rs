@@ -57,9 +57,6 @@ pub struct Config {
     pub identity_file: PathBuf,
     /// File with known addresses and bans. Created if missing.
     pub(crate) peers_file: PathBuf,
-    /// Announce large blocks as compact blocks. If false, only the header is announced and peers
-    /// download the block, which is useful for comparing the two methods.
-    pub compact_blocks: bool,
     /// Request addresses from peers and dial them. Disable this to keep a fixed topology.
     pub ask_addresses: bool,
     /// Timeouts for detecting broken connections.
@@ -110,7 +107,6 @@ impl Config {
             network_key_file: None,
             identity_file: dir.join("node.key"),
             peers_file: dir.join(super::discovery::PEERS_FILE),
-            compact_blocks: true,
             ask_addresses: true,
             link_times: LinkTimes::default(),
             minimum_work: Work::ZERO,

@@ -1,6 +1,6 @@
 //! The resources that all drivers share, and the effects by which they notify each other.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,9 +32,9 @@ pub(crate) enum Outgoing {
     Sync(RequestId),
     /// Missing transactions of a compact block.
     BlockTransactions(ReconstructionId),
-    Mempool,
+    Mempool(PeerKey),
     /// The transactions that we lack of a page, and the cursor of the following page.
-    MempoolTransactions(Option<MempoolCursor>),
+    MempoolTransactions(PeerKey, Option<MempoolCursor>),
     Addresses,
 }
 
@@ -55,9 +55,6 @@ pub(crate) enum Effect {
     Incompatible(PeerId, &'static str),
     /// Feed an event to chain sync.
     Sync(Box<SyncEvent>),
-    /// Our mempool may lack transactions that our peers have: we were behind them, or the operator
-    /// has moved our tip.
-    MempoolOutdated,
     /// Reconstruct a compact block; `relayed` is whether we forwarded this announcement.
     CompactBlock {
         peer: PeerKey,
@@ -66,7 +63,7 @@ pub(crate) enum Effect {
     },
     /// A reconstructed block will not be submitted to the chain.
     BlockDropped(BlockHash),
-    /// We dropped transactions from this peer and should download its mempool.
+    /// We dropped transactions from this peer and should compare our mempools.
     TransactionsDropped(PeerId),
     /// Rebroadcast our own unconfirmed transactions soon.
     RebroadcastSoon,
@@ -176,12 +173,12 @@ impl Context {
         self.peers.get(id).is_some_and(is_chosen) || self.is_allowed(id)
     }
 
-    /// The peers to which gossipsub forwards blocks at once: the mesh, and the allowed peers.
-    pub(crate) fn block_recipients(&self) -> HashSet<PeerId> {
-        let (gossip, topic) = (&self.swarm.behaviour().gossip, self.topics.blocks.hash());
-        let connected = self.peers.iter().map(|(id, _)| id);
-        let allowed = connected.filter(|id| self.is_allowed(id));
-        gossip.mesh_peers(&topic).chain(allowed).copied().collect()
+    /// Makes a status exchange with a peer due after `delay`, at the latest.
+    pub(crate) fn schedule_status(&mut self, id: &PeerId, delay: Duration) {
+        let due = self.now() + delay;
+        if let Some(peer) = self.peers.get_mut(id) {
+            peer.schedule_status(due);
+        }
     }
 
     /// Whether the rate limit allows another log line about a misbehaving peer.

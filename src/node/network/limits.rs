@@ -126,7 +126,7 @@ pub(super) const COMMAND_BUFFER: usize = 32;
 /// bytes, since large blocks would use too much memory.
 pub(super) const MISSING_WINDOW: usize = 8 * MAX_BLOCKS;
 
-/// Per-peer quota for status requests, by which peers report each new tip. The `info`
+/// Per-peer quota for status requests, by which peers report tips without gossip. The `info`
 /// protocol has a separate quota of the same size.
 pub(super) fn status_quota() -> TokenBucket {
     TokenBucket::new(30, Duration::from_secs(15))
@@ -165,6 +165,11 @@ pub(super) fn mempool_quota() -> TokenBucket {
     TokenBucket::new(10, Duration::from_secs(10))
 }
 
+/// How often we compare mempools with one peer. Each comparison scans both mempools.
+pub(super) fn comparisons_quota() -> TokenBucket {
+    TokenBucket::new(4, Duration::from_secs(20))
+}
+
 /// Per-peer quota for address requests: one per [`ADDRESSES_PERIOD`]. It prevents request floods.
 /// Repeating a request reveals no more of the address book, because the sample stays the same.
 pub(super) fn addresses_quota() -> TokenBucket {
@@ -192,12 +197,9 @@ pub(super) fn shared_gossip_state_quota() -> TokenBucket {
     TokenBucket::new(4 << 20, Duration::from_secs(15))
 }
 
-/// Maximum size of a relayed transaction batch, multiplied by the number of untrusted peers.
-/// Gossipsub queues a copy of 256 messages for each peer that does not read, which makes 128 MiB.
-pub(super) const MAX_BATCH_COPIES_BYTES: usize = 512 << 10;
-/// Up to this many untrusted peers, transactions of any size are relayed. The queues then take
-/// the memory that the free slots leave. A basic peer gets a transaction only by gossip.
-pub(super) const MAX_PEERS_FOR_ANY_BATCH: usize = 24;
+/// Bytes of transaction batches that may wait to be sent to all untrusted peers together. With 112
+/// such peers, each can fall 0.6 MB behind before it needs mempool sync.
+pub(super) const MAX_QUEUED_BATCH_BYTES: usize = 64 << 20;
 
 /// Node-wide quota, in bytes, for storing gossiped blocks whose chain has no more work than our
 /// tip. Honest forks stay far below it. When the chain stalls, competing blocks become cheap to

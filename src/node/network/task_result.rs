@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use libp2p::PeerId;
-use libp2p::gossipsub::{MessageAcceptance, MessageId};
+use libp2p::gossipsub::MessageAcceptance;
 use libp2p::request_response::ResponseChannel;
-use quarry_core::primitives::{BlockHash, BlockHeader, Transaction};
+use quarry_core::primitives::{BlockHash, BlockHeader, Transaction, Txid};
 
 use super::peers::{Misbehavior, TargetId};
 use super::relay::Rejection;
@@ -15,8 +15,8 @@ use super::relay::compact::ReconstructionId;
 use super::relay::gossip::Form;
 use super::req_resp::{Ticket, Upload};
 use super::sync::{
-    BlockValidationResult, BlocksResponse, ChainSnapshot, PeerStatus, RequestFailure, RequestId,
-    SyncEvent,
+    BlockValidationResult, BlocksResponse, ChainSnapshot, PeerKey, PeerStatus, RequestFailure,
+    RequestId, SyncEvent,
 };
 use crate::chain::PreparedBlock;
 use crate::mempool::HashedTx;
@@ -43,12 +43,6 @@ pub(crate) enum TaskResult {
         channel: ResponseChannel<Response>,
         response: Response,
     },
-    /// A block announcement passed or failed the checks for relay.
-    AnnouncementChecked {
-        source: PeerId,
-        id: MessageId,
-        outcome: AnnouncementResult,
-    },
     /// A gossiped block was fully validated, after the relay decision.
     GossipBlockValidated {
         /// The sender, unless it disconnected before the block was reconstructed.
@@ -61,7 +55,7 @@ pub(crate) enum TaskResult {
     },
     /// The header of an announced block was submitted to the chain.
     GossipHeaderSubmitted {
-        source: PeerId,
+        source: Option<PeerId>,
         /// The chain that the header proves the sender to have, if it was accepted.
         has: Option<PeerStatus>,
         snapshot: ChainSnapshot,
@@ -76,22 +70,12 @@ pub(crate) enum TaskResult {
         fill: ReconstructionId,
         block: Option<Box<PreparedBlock>>,
     },
-    /// A gossiped transaction batch was validated.
-    BatchValidated {
-        source: PeerId,
-        id: MessageId,
-        /// Size of the gossip message.
-        bytes: usize,
-        result: BatchResult,
-    },
     /// The filter for a request of the mempool page after this cursor was built.
-    MempoolFilterBuilt(PeerId, Option<MempoolCursor>, Option<MempoolFilter>),
+    MempoolFilterBuilt(PeerKey, Option<MempoolCursor>, Option<MempoolFilter>),
     /// A page of a peer's mempool was validated.
-    MempoolPageValidated(PeerId, PageResult),
+    MempoolPageValidated(PeerId, PeerKey, PageResult),
     /// Our own unconfirmed transactions, for rebroadcast.
     OwnTransactions(Vec<Arc<Transaction>>),
-    /// The transactions that a reorg has returned to the mempool.
-    Readded(Vec<Arc<Transaction>>),
     /// A DNS lookup finished.
     Resolved {
         target: TargetId,
@@ -143,7 +127,7 @@ pub(crate) enum AnnouncementResult {
         bytes: usize,
     },
     /// The parent is unknown: hold the message and request headers from the sender.
-    UnknownParent { parent: BlockHash, data: Vec<u8> },
+    UnknownParent { parent: BlockHash },
     /// The block has too little work or is on an invalid chain: drop the message.
     Stale,
     /// The timestamp is too far in the future: drop the message.
@@ -193,15 +177,9 @@ pub(crate) struct PageResult {
 pub(crate) struct BatchResult {
     pub(crate) relay: Relay,
     pub(crate) misbehavior: Option<Misbehavior>,
-    /// Whether a transaction was rejected only until a later block, which it may have overtaken.
-    pub(crate) is_early: bool,
+    /// Whether no transaction was rejected.
+    pub(crate) is_complete: bool,
+    pub(crate) orphans: Vec<Txid>,
     /// The transactions that were added to the mempool.
     pub(crate) new: Vec<Arc<Transaction>>,
-}
-
-impl BatchResult {
-    /// The new transactions that we must announce ourselves: none if the batch was relayed.
-    pub(crate) fn left_to_announce(self, is_relayed: bool) -> Vec<Arc<Transaction>> {
-        if is_relayed { Vec::new() } else { self.new }
-    }
 }

@@ -22,7 +22,7 @@ use super::peers::ConnectionGate;
 use super::req_resp::{Codec, Version, info};
 use super::transport::{self, Bandwidth, NetworkKey, Shaper};
 use super::{Config, NetworkError};
-use crate::network::relay::gossip::{self, Heartbeat, InboundQuota, NoIpTracking, Topics};
+use crate::network::relay::gossip::{self, InboundQuota, NoIpTracking, Topics};
 use crate::wire::Protocol;
 
 /// All protocols of the node.
@@ -121,12 +121,7 @@ fn versioned_requests(
     request_response::Behaviour::with_codec(Codec::new(protocol), ids, config)
 }
 
-fn behaviour(
-    config: &Config,
-    chain: &ChainId,
-    key: &Keypair,
-    heartbeat: Heartbeat,
-) -> Result<Behaviour, NetworkError> {
+fn behaviour(config: &Config, chain: &ChainId, key: &Keypair) -> Result<Behaviour, NetworkError> {
     let local = PeerId::from(key.public());
     let settings = mdns::Config {
         ttl: MDNS_TTL,
@@ -141,6 +136,7 @@ fn behaviour(
         part: "mDNS",
         reason: error.to_string(),
     })?;
+    let topics = Topics::new(chain);
     Ok(Behaviour {
         gate: ConnectionGate::default(),
         identify: identify::Behaviour::new(
@@ -177,7 +173,7 @@ fn behaviour(
         block_transactions: requests(chain, Protocol::BlockTransactions),
         mempool: requests(chain, Protocol::Mempool),
         addresses: requests(chain, Protocol::Addresses),
-        gossip: InboundQuota::new(NoIpTracking(gossip::build(&Topics::new(chain), heartbeat)?)),
+        gossip: InboundQuota::new(NoIpTracking(gossip::build(&topics)?), topics),
     })
 }
 
@@ -187,11 +183,10 @@ pub(crate) fn build(
     chain: &ChainId,
     key: Keypair,
     network_key: Option<&NetworkKey>,
-    heartbeat: Heartbeat,
     bandwidth: Bandwidth,
     shaper: Shaper,
 ) -> Result<Swarm<Behaviour>, NetworkError> {
-    let behaviour = behaviour(config, chain, &key, heartbeat)?;
+    let behaviour = behaviour(config, chain, &key)?;
     let transport = transport::build(&key, network_key, config.quic, bandwidth, shaper)?;
     let transport = behaviour.gate.handshakes.watch(transport);
     let swarm = SwarmBuilder::with_existing_identity(key)

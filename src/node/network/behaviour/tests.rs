@@ -13,7 +13,6 @@ use quarry_core::primitives::{BlockHash, ChainId};
 use super::{Behaviour, BehaviourEvent, build};
 use crate::network::Config;
 use crate::network::limits::max_streams;
-use crate::network::relay::gossip::Heartbeat;
 use crate::network::req_resp::{Envelope, Version};
 use crate::network::testing::listen;
 use crate::network::transport::{Bandwidth, Shaper};
@@ -34,7 +33,6 @@ fn swarm() -> Swarm<Behaviour> {
         &chain,
         Keypair::generate_ed25519(),
         None,
-        Heartbeat::Normal,
         Bandwidth::default(),
         Shaper::new(false),
     )

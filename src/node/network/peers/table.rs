@@ -59,7 +59,7 @@ pub(crate) struct Peer {
     pub(crate) connections: Vec<Connection>,
     /// The latest status; `None` until the handshake completes.
     pub(crate) status: Option<Status>,
-    /// The best block that the peer has relayed since that status.
+    /// The best block that we have gossiped with the peer since that status.
     pub(crate) relayed: Option<PeerStatus>,
     /// The listen addresses in the latest identify message, and the connection that carried it.
     pub(crate) identified: Option<(ConnectionId, Vec<Multiaddr>)>,
@@ -83,8 +83,10 @@ pub(crate) struct Peer {
     pub(crate) addresses_at: Option<Duration>,
     /// Our status request in flight.
     pub(crate) status_request: Option<StatusRequest>,
-    /// When to send our status, if our tip has changed since the last one that the peer accepted.
-    pub(crate) tip_due: Option<Duration>,
+    /// When to send our status before the next poll, because gossip may have missed either side.
+    pub(crate) status_due: Option<Duration>,
+    /// When the latest status arrived.
+    pub(crate) status_at: Duration,
     /// A better tip that our periodic poll has revealed and the peer has not announced, with the
     /// time by which the announcement is due.
     pub(crate) polled_tip: Option<(Duration, BlockHash)>,
@@ -141,7 +143,7 @@ pub(crate) struct Peer {
 /// A status request that we have sent.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct StatusRequest {
-    /// Whether it is the periodic poll, rather than the handshake or the report of a new tip.
+    /// Whether it is the periodic poll, rather than the handshake or a scheduled status.
     pub(crate) is_poll: bool,
     /// Whether a request from the peer has arrived meanwhile, which the response may predate.
     pub(crate) is_crossed: bool,
@@ -187,7 +189,8 @@ impl Peer {
             handshake_until: now + HANDSHAKE_TIMEOUT,
             next_poll: now,
             status_request: None,
-            tip_due: None,
+            status_due: None,
+            status_at: now,
             polled_tip: None,
             status_requests: status_quota().with_margin(),
             agent: String::new(),
@@ -226,7 +229,12 @@ impl Peer {
         }
     }
 
-    /// The best block that the peer has claimed or relayed; `None` before the handshake.
+    /// Makes a status exchange due at `due`, unless it is due earlier.
+    pub(crate) fn schedule_status(&mut self, due: Duration) {
+        self.status_due = Some(self.status_due.map_or(due, |earlier| earlier.min(due)));
+    }
+
+    /// The best block that the peer has claimed or that gossip has carried; `None` before the handshake.
     pub(crate) fn best(&self) -> Option<PeerStatus> {
         let status = self.status.as_ref()?;
         let relayed = self

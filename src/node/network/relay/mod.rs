@@ -5,8 +5,8 @@
 //! to the chain. [`compact`] first rebuilds a compact block from the mempool. If that fails, or
 //! only the header has come, or the parent is unknown, `sync` downloads the block.
 //!
-//! `driver::transactions` sends transactions in batches, and forwards only those that the mempool
-//! accepts. `mempool_sync` fetches those that gossip has missed, except the `rejected` ones.
+//! A transaction has one fast route and one safety net. `driver::transactions` gossips those that the
+//! mempool accepts, and `mempool_sync` fetches what gossip has missed, except the `rejected` ones.
 //! [`gossip`] has what blocks and transactions share.
 
 pub(super) mod compact;

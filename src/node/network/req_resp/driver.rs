@@ -282,7 +282,7 @@ pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> 
 pub(crate) fn grants_compact_block(ctx: &mut Context, id: &PeerId) -> bool {
     let now = ctx.now();
     let has_quota = |peer: &mut Peer| peer.quotas.block_transactions.try_acquire(now, 1);
-    ctx.config.compact_blocks && ctx.peers.get_mut(id).is_some_and(has_quota)
+    ctx.peers.get_mut(id).is_some_and(has_quota)
 }
 
 /// Charges a request's fixed cost to the peer's quota. Returns false if the quota is exhausted.

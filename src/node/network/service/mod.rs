@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use libp2p::request_response::{self, InboundRequestId, Message, OutboundFailure, ResponseChannel};
 use libp2p::swarm::SwarmEvent;
-use libp2p::{PeerId, Swarm, identify};
+use libp2p::{PeerId, identify};
 use quarry_core::util::log;
 pub(crate) use start::{canonical_peer_address, check_external_address, check_peer_address};
 pub use start::{check_free, start};
@@ -24,14 +24,14 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::events::{ChainEvent, Event as NodeEvent, EventReader, Lagged, MempoolEvent, Published};
-use crate::network::behaviour::{Behaviour, BehaviourEvent};
+use crate::network::behaviour::BehaviourEvent;
 use crate::network::context::{Context, Effect, Outgoing};
 use crate::network::diagnosis::Diagnoser;
 use crate::network::diagnosis::reporter::Reporter;
 use crate::network::discovery::driver::dialing::DialManager;
 use crate::network::discovery::driver::{self as discovery, Discovery};
 use crate::network::handle::Command;
-use crate::network::peers::driver::allowed::{self, AllowList};
+use crate::network::peers::driver::allowed::AllowList;
 use crate::network::peers::driver::bans::{self, BanManager};
 use crate::network::peers::driver::connections::{self, ConnectionManager};
 use crate::network::peers::driver::inbound_slots;
@@ -40,13 +40,11 @@ use crate::network::peers::{Misbehavior, Peer, Source};
 use crate::network::relay::compact::{Action as CompactAction, CompactBlocks, ReconstructionId};
 use crate::network::relay::driver::compact::is_other_peer_ahead;
 use crate::network::relay::driver::mempool_sync::{self, MempoolSyncDriver};
-use crate::network::relay::driver::{
-    self as relay, BlockRelay, CompactDriver, ReaddedTransactions, TransactionRelay, liveness,
-};
-use crate::network::relay::gossip::{Delivery, drain_deliveries};
+use crate::network::relay::driver::{self as relay, BlockRelay, CompactDriver, TransactionRelay};
+use crate::network::relay::gossip::{Inbox, Kind};
 use crate::network::req_resp::driver::{RequestServer, check_limits, grants_compact_block};
 use crate::network::req_resp::{Envelope, Query, Received, Version, info};
-use crate::network::sync::driver::{SyncDriver, startup};
+use crate::network::sync::driver::{SyncDriver, chain_up_to, startup};
 use crate::network::sync::{BlockValidationResult, RequestFailure, SyncEvent};
 use crate::network::task_result::TaskResult;
 use crate::network::timer::Timer;
@@ -75,9 +73,9 @@ struct Service {
     status: StatusExchange,
     sync: SyncDriver,
     mempool_sync: MempoolSyncDriver,
+    inbox: Inbox,
     blocks: BlockRelay,
     transactions: TransactionRelay,
-    readded: ReaddedTransactions,
     compact: CompactDriver,
     server: RequestServer,
     reporter: Reporter,
@@ -101,11 +99,9 @@ impl Service {
         loop {
             tokio::select! {
                 () = cancel.cancelled() => break,
-                (event, deliveries) = next_event(&mut self.ctx.swarm) => {
-                    liveness::on_deliveries(&mut self.ctx, &deliveries);
-                    if let Some(event) = event {
-                        self.on_swarm_event(event);
-                    }
+                event = self.ctx.swarm.select_next_some() => self.on_swarm_event(event),
+                Some(batch) = self.transactions.validations.next() => {
+                    self.transactions.on_batch_validated(&mut self.ctx, batch);
                 }
                 Some(joined) = self.ctx.tasks.join_next() => {
                     let result = joined.map_err(|error| NetworkError::Task(error.to_string()))?;
@@ -125,6 +121,7 @@ impl Service {
                     // These may announce the block's ancestors, which peers need first.
                     self.on_queued_events(&mut events);
                     if let Some(block) = block {
+                        self.transactions.flush(&mut self.ctx);
                         self.blocks.announce_early(&mut self.ctx, &self.sync, &block);
                     }
                 }
@@ -134,13 +131,33 @@ impl Service {
                 }
             }
             self.apply_effects();
-            let now = self.ctx.now();
-            self.transactions.flush(&mut self.ctx, now);
+            self.validate_gossip();
+            self.transactions.publish_due(&mut self.ctx);
+            // Transactions that spend the coins of missing blocks could not be accepted.
+            if self.mempool_sync.has_work(&self.ctx) && !self.sync.progress(&self.ctx).is_syncing()
+            {
+                self.mempool_sync
+                    .request_page(&mut self.ctx, &self.transactions);
+            }
             self.discovery.save_if_due(&mut self.ctx);
             self.hasten(tick.as_mut());
         }
         self.shut_down().await;
         Ok(())
+    }
+
+    /// Starts validating the gossip that no earlier message of the other kind holds up.
+    fn validate_gossip(&mut self) {
+        while let Some(message) = self.inbox.pop(self.ctx.now(), |kind| match kind {
+            Kind::Block => !self.transactions.validations.is_empty(),
+            Kind::Transactions => self.blocks.is_busy() || !self.compact.machine.is_empty(),
+        }) {
+            match message.kind {
+                Kind::Block => self.blocks.on_message(&mut self.ctx, message),
+                Kind::Transactions => self.transactions.on_message(&mut self.ctx, message),
+            }
+            self.apply_effects();
+        }
     }
 
     /// Delivers all pending effects, then passes the state of compact block reconstruction to the
@@ -168,7 +185,6 @@ impl Service {
                     self.bans.drop_incompatible(ctx, dialer, peer, reason)
                 }
                 Effect::Sync(event) => self.sync.handle(ctx, *event),
-                Effect::MempoolOutdated => self.mempool_sync.reset(),
                 Effect::CompactBlock {
                     peer,
                     compact,
@@ -184,7 +200,9 @@ impl Service {
                 }
                 Effect::BlockDropped(hash) => self.compact.machine.forget(&hash),
                 Effect::TransactionsDropped(peer) => {
-                    self.mempool_sync.on_transactions_dropped(ctx, peer)
+                    if let Some(peer) = ctx.peers.get(&peer) {
+                        self.mempool_sync.schedule.on_gap(ctx.now(), peer.key);
+                    }
                 }
                 Effect::RebroadcastSoon => self.transactions.rebroadcast_soon(ctx.now()),
                 Effect::PublishStatus => self.publish_status(),
@@ -213,8 +231,6 @@ impl Service {
                     &endpoint,
                     manual,
                 );
-                allowed::update_gossip(ctx, &peer);
-                self.mempool_sync.on_connected(ctx, &peer);
             }
             SwarmEvent::ConnectionClosed {
                 peer_id,
@@ -279,13 +295,12 @@ impl Service {
     fn on_peer_disconnected(&mut self, id: PeerId, peer: &Peer) {
         let (now, key) = (self.ctx.now(), peer.key);
         self.dialing.dialer.ended(now, &id, peer.end(now));
-        allowed::update_gossip(&mut self.ctx, &id);
         self.sync
             .handle(&mut self.ctx, SyncEvent::PeerGone { peer: key });
         self.server.drop_deferred(id);
         self.drive_compact(|machine, now| machine.remove_peer(now, key));
         self.apply_effects();
-        self.mempool_sync.on_disconnected(&self.ctx, key);
+        self.mempool_sync.schedule.remove_peer(key);
         self.server.remove_peer(&mut self.ctx, id, key);
         self.server.serve_next(&mut self.ctx, &self.compact.machine);
         self.publish_status();
@@ -350,9 +365,7 @@ impl Service {
             BehaviourEvent::Addresses(event) => {
                 self.on_request_event(Protocol::Addresses, V1, event)
             }
-            BehaviourEvent::Gossip(event) => {
-                relay::on_event(ctx, &mut self.blocks, &mut self.transactions, event)
-            }
+            BehaviourEvent::Gossip(event) => relay::on_event(ctx, &mut self.inbox, event),
             BehaviourEvent::Gate(never) => match never {},
         }
     }
@@ -426,10 +439,9 @@ impl Service {
                     return ctx.send_response(id, protocol, channel, Response::Full);
                 }
                 let ours = ctx.own_status(&id);
-                let tip = ours.best_hash;
                 ctx.send_response(id, protocol, channel, Response::Status(ours));
                 self.mempool_sync.on_status(ctx, &id, &status);
-                status_exchange::on_request(ctx, &self.sync, &self.blocks, id, status, tip);
+                status_exchange::on_request(ctx, &self.sync, &self.blocks, id, status);
                 return;
             }
             Request::Addresses(max) => {
@@ -481,9 +493,9 @@ impl Service {
                 let may_wait = ctx.is_trusted(&peer) && !is_other_peer_ahead(ctx, &peer);
                 self.drive_compact(|machine, now| machine.on_not_ready(now, fill, may_wait))
             }
-            (Outgoing::Mempool | Outgoing::MempoolTransactions(_), response) => {
-                self.mempool_sync.on_response(ctx, peer, purpose, response)
-            }
+            (Outgoing::Mempool(key) | Outgoing::MempoolTransactions(key, _), response) => self
+                .mempool_sync
+                .on_response(ctx, peer, key, purpose, response),
             (Outgoing::Addresses, Response::Addresses(list)) => {
                 self.discovery
                     .on_addresses(ctx, &mut self.dialing.dialer, peer, &list)
@@ -525,11 +537,11 @@ impl Service {
                 self.sync.on_request_failed(ctx, request, failure);
                 return;
             }
-            Outgoing::Mempool | Outgoing::MempoolTransactions(_) => {
+            Outgoing::Mempool(key) | Outgoing::MempoolTransactions(key, _) => {
                 // After `ConnectionClosed`, the peer may still have another connection.
                 let is_closed = matches!(error, OutboundFailure::ConnectionClosed);
                 self.mempool_sync
-                    .on_failed(ctx, &peer, is_timeout || is_closed);
+                    .on_failed(ctx.now(), key, is_timeout || is_closed);
             }
             Outgoing::Addresses => {}
             Outgoing::BlockTransactions(fill) => {
@@ -547,6 +559,10 @@ impl Service {
             TaskResult::Snapshot(snapshot) => self.sync.on_snapshot(ctx, snapshot),
             TaskResult::Validated(event) => {
                 log_validated(&event);
+                // Our peers cannot tell that we have caught up, nor that we can now serve the blocks.
+                if matches!(event, SyncEvent::BlocksValidated { .. }) {
+                    status_exchange::report_tip(ctx, None, &[]);
+                }
                 self.sync.on_validated(ctx, event);
             }
             TaskResult::BlocksDecoded(request, result) => self.sync.on_blocks(ctx, request, result),
@@ -567,13 +583,6 @@ impl Service {
                 }
                 self.server.serve_next(ctx, &self.compact.machine);
             }
-            TaskResult::AnnouncementChecked {
-                source,
-                id,
-                outcome,
-            } => self
-                .blocks
-                .on_announcement_checked(ctx, source, &id, outcome),
             TaskResult::GossipBlockValidated {
                 source,
                 hash,
@@ -597,7 +606,7 @@ impl Service {
                 source,
                 has,
                 snapshot,
-            } => self.blocks.on_submitted(ctx, Some(source), has, snapshot),
+            } => self.blocks.on_submitted(ctx, source, has, snapshot),
             TaskResult::CompactMatched { fill, matches } => {
                 let senders = self.compact.machine.senders_of(fill.block);
                 let has_trusted_sender = senders
@@ -612,27 +621,18 @@ impl Service {
             TaskResult::CompactAssembled { fill, block } => {
                 self.drive_compact(|machine, now| machine.assembled(now, fill, block))
             }
-            TaskResult::BatchValidated {
-                source,
-                id,
-                bytes,
-                result,
-            } => self
-                .transactions
-                .on_batch_validated(ctx, source, &id, bytes, result),
             TaskResult::MempoolFilterBuilt(peer, after, filter) => {
                 mempool_sync::request_ids(ctx, peer, after, filter)
             }
-            TaskResult::MempoolPageValidated(source, page) => {
+            TaskResult::MempoolPageValidated(source, key, page) => {
                 let relay = &mut self.transactions;
                 self.mempool_sync
-                    .on_page_validated(ctx, relay, source, page);
+                    .on_page_validated(ctx, relay, source, key, page);
             }
-            TaskResult::OwnTransactions(own) => self.transactions.rebroadcast_own(&own),
-            TaskResult::Readded(transactions) => {
-                for transaction in transactions {
-                    self.transactions.announce(transaction);
-                }
+            TaskResult::OwnTransactions(own) => {
+                let others = ctx.peers.iter().filter(|(_, peer)| !peer.is_basic);
+                let others: Vec<_> = others.map(|(_, peer)| peer.key).collect();
+                self.transactions.rebroadcast_own(&own, &others);
             }
             TaskResult::Resolved { target, addresses } => {
                 self.dialing
@@ -664,8 +664,11 @@ impl Service {
             Ok(published) => match &*published.event {
                 NodeEvent::Chain(event) => self.on_chain_event(event),
                 NodeEvent::Mempool(MempoolEvent::Added {
-                    tx, relay: true, ..
-                }) => self.transactions.announce(Arc::clone(tx)),
+                    tx,
+                    txid,
+                    relay: true,
+                    ..
+                }) => self.transactions.on_added(txid, Arc::clone(tx)),
                 // Other transactions from peers were relayed with their batch, and peer events are
                 // our own.
                 NodeEvent::Mempool(MempoolEvent::Added { .. } | MempoolEvent::Removed { .. })
@@ -673,11 +676,11 @@ impl Service {
                 | NodeEvent::BlockSeen(_)
                 | NodeEvent::Released(_) => {}
             },
-            // Events are only hints: rereading the chain and the mempool recovers everything.
+            // Events are only hints: our status has the tip and the digest of the mempool.
             Err(Lagged { missed }) => {
                 log::debug!(missed, "event subscription lagged");
-                self.on_tip_changed();
-                self.transactions.rebroadcast_soon(self.ctx.now());
+                self.sync.refresh_snapshot(&mut self.ctx);
+                status_exchange::report_tip(&mut self.ctx, None, &[]);
             }
         }
     }
@@ -686,26 +689,26 @@ impl Service {
         match event {
             ChainEvent::Connected { block, .. } => {
                 self.compact.machine.on_connected(&block.hash());
+                self.transactions.flush(&mut self.ctx);
                 let block = Arc::clone(block);
                 self.blocks.announce_tip(&mut self.ctx, &self.sync, block);
             }
-            ChainEvent::TipChanged { .. } => self.on_tip_changed(),
+            ChainEvent::TipChanged { hash, .. } => {
+                self.sync.refresh_snapshot(&mut self.ctx);
+                let tip = chain_up_to(self.ctx.chain.reader(), hash);
+                let recipients = self.blocks.take_recipients(hash);
+                status_exchange::report_tip(&mut self.ctx, tip, &recipients);
+            }
             ChainEvent::HeadersAdvanced { .. } | ChainEvent::Rejected { .. } => {
                 self.sync.refresh_snapshot(&mut self.ctx)
             }
-            ChainEvent::Disconnected { hash, block, .. } => {
+            ChainEvent::Disconnected { hash, .. } => {
                 self.blocks.on_block_disconnected(hash);
-                self.readded.on_disconnected(self.ctx.now(), block);
+                self.status.on_block_disconnected(self.ctx.now());
             }
             // A `TipChanged` event follows.
             ChainEvent::Reorg { .. } => {}
         }
-    }
-
-    fn on_tip_changed(&mut self) {
-        self.sync.refresh_snapshot(&mut self.ctx);
-        let due = self.blocks.announcements_sent_at().max(self.ctx.now());
-        status_exchange::on_tip_changed(&mut self.ctx, due);
     }
 
     /// Executes a command. A failed reply is ignored: it means that the handle stopped waiting.
@@ -798,7 +801,7 @@ impl Service {
     /// Flushes pending gossip and saves the peers file. Connections close when the swarm is
     /// dropped.
     async fn shut_down(mut self) {
-        self.transactions.flush(&mut self.ctx, Duration::MAX);
+        self.transactions.flush(&mut self.ctx);
         self.ctx.tasks.abort_all();
         // A write of the peers file that has begun goes on, and must end before the next. One that
         // was still queued is lost, and is repeated.
@@ -834,22 +837,4 @@ fn log_validated(event: &SyncEvent) {
         let best = snapshot.best_header_height;
         log::debug!(?peer, verdict = ?result, best, "headers validated");
     }
-}
-
-/// Waits for a swarm event or for gossip deliveries. Deliveries are thread-local, so they are
-/// drained after every poll (see [`drain_deliveries`]).
-async fn next_event(
-    swarm: &mut Swarm<Behaviour>,
-) -> (Option<SwarmEvent<BehaviourEvent>>, Vec<Delivery>) {
-    use std::task::Poll;
-    std::future::poll_fn(|context| {
-        let poll = swarm.poll_next_unpin(context);
-        let deliveries = drain_deliveries();
-        match poll {
-            Poll::Ready(event) => Poll::Ready((event, deliveries)),
-            Poll::Pending if !deliveries.is_empty() => Poll::Ready((None, deliveries)),
-            Poll::Pending => Poll::Pending,
-        }
-    })
-    .await
 }

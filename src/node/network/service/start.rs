@@ -16,8 +16,8 @@ use tracing::Instrument;
 
 use super::{
     AllowList, BanManager, BlockRelay, CompactDriver, ConnectionManager, Diagnoser, DialManager,
-    Discovery, MAINTENANCE_INTERVAL, MempoolSyncDriver, ReaddedTransactions, Reporter,
-    RequestServer, SAVE_INTERVAL, Service, StatusExchange, TransactionRelay,
+    Discovery, MAINTENANCE_INTERVAL, MempoolSyncDriver, Reporter, RequestServer, SAVE_INTERVAL,
+    Service, StatusExchange, TransactionRelay,
 };
 use crate::chain::ChainHandle;
 use crate::mempool::MempoolHandle;
@@ -26,7 +26,7 @@ use crate::network::controls::check_length;
 use crate::network::discovery::{PeerStore, Route, is_dialable, quic_address, socket_address};
 use crate::network::limits::COMMAND_BUFFER;
 use crate::network::peers::{Dialer, Source, load_or_create_identity};
-use crate::network::relay::gossip::Heartbeat;
+use crate::network::relay::gossip::Inbox;
 use crate::network::sync::PeerChains;
 use crate::network::sync::driver::{SnapshotSource, SyncDriver};
 use crate::network::timer::Timer;
@@ -67,17 +67,12 @@ pub fn start(
     let book = PeerStore::load(&config.peers_file);
     let known = book.tried();
     let id = chain.reader().spec().chain_id();
-    let heartbeat = match config.controls.allowed {
-        Some(_) => Heartbeat::Slow,
-        None => Heartbeat::Normal,
-    };
     let bandwidth = Bandwidth::default();
     let mut swarm = behaviour::build(
         &config,
         &id,
         key,
         network_key.as_ref(),
-        heartbeat,
         bandwidth.clone(),
         shaper.clone(),
     )?;
@@ -186,12 +181,12 @@ pub fn start(
             connections: ConnectionManager::new(),
             allowed: AllowList::new(allow_list),
             bans: BanManager::default(),
-            status: StatusExchange::new(),
+            status: StatusExchange::default(),
             sync: SyncDriver::new(snapshot, Arc::clone(&source)),
             mempool_sync: MempoolSyncDriver::default(),
             blocks: BlockRelay::new(source),
             transactions: TransactionRelay::new(),
-            readded: ReaddedTransactions::default(),
+            inbox: Inbox::default(),
             compact: CompactDriver::default(),
             server: RequestServer::default(),
             reporter: Reporter::new(status, peer_chains, bandwidth),

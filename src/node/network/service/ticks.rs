@@ -41,7 +41,7 @@ impl Service {
         } else if self.needs_maintenance() {
             self.maintenance_timer.remaining(now)
         } else {
-            self.transactions.until_rebroadcast(now)
+            return;
         };
         if pause < left {
             tick.reset(Instant::now() + pause);
@@ -52,9 +52,9 @@ impl Service {
     fn needs_maintenance(&self) -> bool {
         let ctx = &self.ctx;
         let has_work_for_peers = !self.sync.machine.is_idle()
-            || self.mempool_sync.has_work()
-            || self.readded.has_work()
-            || !self.compact.machine.reconstructions().is_empty();
+            || self.mempool_sync.has_work(ctx)
+            || self.status.has_work()
+            || !self.compact.machine.is_empty();
         !ctx.is_restricted()
             || ctx.startup.is_some()
             || has_work_for_peers && ctx.peers.iter().next().is_some()
@@ -63,11 +63,12 @@ impl Service {
     fn has_short_deadline(&self) -> bool {
         let ctx = &self.ctx;
         self.transactions.has_batch()
+            || !self.inbox.is_empty()
             || self.blocks.has_orphans()
             || ctx.has_open_requests()
             || self.server.has_open_requests()
             || self.sync.machine.is_syncing()
-            || ctx.peers.iter().any(|(_, peer)| peer.tip_due.is_some())
+            || ctx.peers.iter().any(|(_, peer)| peer.status_due.is_some())
             || ctx.is_restricted() && self.dialing.dialer.lacks_given(|id| ctx.peers.contains(id))
     }
 
@@ -80,7 +81,8 @@ impl Service {
         self.apply_effects();
         self.server.serve_next(&mut self.ctx, &self.compact.machine);
         self.status
-            .send_due(&mut self.ctx, &self.sync, &self.blocks);
+            .search(&mut self.ctx, !self.compact.machine.is_empty());
+        self.status.send_due(&mut self.ctx, &self.sync);
         if self.maintenance_timer.fire(now) {
             self.maintain_peers(now);
         } else if self.ctx.is_restricted() {
@@ -102,10 +104,10 @@ impl Service {
                 Outgoing::BlockTransactions(fill) => {
                     self.compact.machine.on_progress(fill, progress)
                 }
-                Outgoing::Status
-                | Outgoing::Mempool
-                | Outgoing::MempoolTransactions(_)
-                | Outgoing::Addresses => {}
+                Outgoing::Mempool(key) | Outgoing::MempoolTransactions(key, _) => {
+                    self.mempool_sync.schedule.on_progress(key, progress.until)
+                }
+                Outgoing::Status | Outgoing::Addresses => {}
             }
         }
     }
@@ -121,16 +123,12 @@ impl Service {
         status_exchange::check_handshakes(ctx, now);
         connections::check_restarted(ctx, now);
         connections::close_duplicates(ctx, now);
-        if !self.sync.machine.is_syncing() {
-            self.mempool_sync.request_pages(ctx, &self.transactions);
-            self.readded.look_up(ctx, now);
-        }
+        liveness::check(ctx, now);
         status_exchange::count_poll_discoveries(ctx, &self.blocks, now);
         if !ctx.is_restricted() {
             discovery::request_addresses(ctx, now);
             self.discovery.kademlia_tick(ctx, now);
         }
-        liveness::check(ctx, now);
         self.diagnoser
             .update(ctx, &self.dialing.dialer, &self.sync, &self.discovery);
         self.publish_status();

@@ -98,7 +98,7 @@ fn line_converges_after_each_cut_and_heal() {
 }
 
 #[test]
-fn hub_relays_to_more_peers_than_its_slots_and_its_mesh() {
+fn hub_has_all_allowed_peers_in_its_mesh() {
     let hub = Node::isolated();
     let leaves: Vec<_> = (0..32).map(|_| Node::isolated()).collect();
     hub.allow(&leaves.iter().map(Node::id).collect::<Vec<_>>());
@@ -110,11 +110,8 @@ fn hub_relays_to_more_peers_than_its_slots_and_its_mesh() {
     });
     leaves[0].mine(1, 0);
     follow(&leaves, &leaves[0]);
-    assert_eq!(
-        hub.network.status().borrow().metrics.mesh_blocks,
-        0,
-        "no peer waits for a mesh"
-    );
+    let mesh = || hub.network.status().borrow().metrics.mesh_blocks;
+    until("the mesh is complete", || mesh() == leaves.len());
 }
 
 #[test]

@@ -12,7 +12,6 @@ use quarry_core::primitives::Work;
 
 use super::*;
 use crate::network::behaviour::{self, BehaviourEvent};
-use crate::network::relay::gossip::Heartbeat;
 use crate::network::transport::{Bandwidth, Shaper};
 use crate::wire::{Response, Status};
 
@@ -80,10 +79,8 @@ async fn respond_with_higher_tips(address: String, spec: ChainSpec) {
     let mut config = Config::new(dir.path(), Vec::new());
     config.mdns = false;
     let (key, shaper) = (Keypair::generate_ed25519(), Shaper::new(false));
-    let (chain_id, heartbeat, bandwidth) =
-        (spec.chain_id(), Heartbeat::Normal, Bandwidth::default());
-    let mut swarm =
-        behaviour::build(&config, &chain_id, key, None, heartbeat, bandwidth, shaper).unwrap();
+    let (chain_id, bandwidth) = (spec.chain_id(), Bandwidth::default());
+    let mut swarm = behaviour::build(&config, &chain_id, key, None, bandwidth, shaper).unwrap();
     let address: libp2p::Multiaddr = address.parse().unwrap();
     swarm.dial(address).unwrap();
     let mut height = 0_u8;

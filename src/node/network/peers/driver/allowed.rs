@@ -1,7 +1,4 @@
-//! The list of allowed peers, applied consistently to the gate, the dialer and gossipsub.
-//!
-//! Connected allowed peers are gossipsub's *explicit* peers. They get every message at once,
-//! whatever the size and the backoffs of the mesh, so that blocks follow the operator's topology.
+//! The list of allowed peers, applied consistently to the gate and the dialer.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -76,22 +73,9 @@ impl AllowList {
         ctx.last_failure = None;
         let connected: Vec<PeerId> = ctx.swarm.connected_peers().copied().collect();
         for id in connected {
-            update_gossip(ctx, &id);
             if ctx.swarm.behaviour().gate.is_excluded(&id) {
                 ctx.disconnect(id);
             }
         }
-    }
-}
-
-/// Makes a peer explicit while it is both allowed and connected. Gossipsub would try to dial an
-/// explicit peer that is not connected.
-pub(crate) fn update_gossip(ctx: &mut Context, id: &PeerId) {
-    let is_explicit = ctx.is_allowed(id) && ctx.swarm.is_connected(id);
-    let gossip = &mut ctx.swarm.behaviour_mut().gossip;
-    if is_explicit {
-        gossip.add_explicit_peer(id);
-    } else {
-        gossip.remove_explicit_peer(id);
     }
 }

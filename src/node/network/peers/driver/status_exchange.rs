@@ -1,16 +1,15 @@
 //! The status protocol: the handshake, reports of our tip, and the periodic poll.
 //!
-//! Gossip reaches only the mesh at once, can drop a block, and cannot carry a tip that has moved
-//! back. Each tip change therefore makes a status due to every peer, and it stays due until the peer
-//! has accepted one. A peer gets one request at a time, so the last that it receives has our current
-//! tip. The periodic poll is a safeguard, and carries the digest that mempool sync compares.
+//! A peer to which we have gossiped our new tip needs no status. Any other tip change makes one due,
+//! until the peer has accepted it. A peer gets one request at a time, so the last that it receives
+//! has our current tip. In turn, a node that gossip has not served well requests statuses itself.
+//! The periodic poll is a safeguard, and carries the digest that mempool sync compares.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use libp2p::{PeerId, identify};
 use quarry_core::primitives::BlockHash;
-use quarry_core::util::TokenBucket;
 use quarry_core::util::log;
 
 use crate::events::{Event as NodeEvent, PeerEvent};
@@ -25,80 +24,105 @@ use crate::wire::{Request, Status};
 /// Bounds on the interval between status polls of one peer.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(30);
-/// Statuses per [`MIN_POLL_INTERVAL`], over all peers, that report a tip which we have also gossiped
-/// to that peer. This bounds their cost in a dense network with short block intervals.
-const GOSSIPED_TIP_REPORTS: u64 = 32;
-/// Delay before a new tip is reported to a peer outside the mesh. The block usually reaches that
-/// peer through its own mesh meanwhile, and the statuses would only compete with the gossip.
-const OUTSIDE_MESH_DELAY: Duration = Duration::from_millis(50);
-/// Delay before a status is sent again that failed or exceeded the peer's quota.
+/// Delay before a status is sent again that failed, or that may have been outdated on its way.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Time for the mempool to take back the transactions of disconnected blocks.
+const REORG_DELAY: Duration = Duration::from_secs(1);
+/// How long we lack an announced block before we look for other peers that have it.
+const SEARCH_DELAY: Duration = Duration::from_secs(1);
+/// A peer that is at most so many blocks behind can connect the tip that we gossip to it.
+const MAX_FOLLOWER_LAG: u32 = 8;
 /// How long after a poll has revealed a tip the peer may still announce it, excluding the round
-/// trip. A peer holds its status back for up to 3 s, while it gossips the block.
+/// trip. Its announcement may be queued behind transactions.
 const ANNOUNCEMENT_GRACE: Duration = Duration::from_secs(5);
 
 /// Sends the statuses that are due, within the quotas.
+#[derive(Default)]
 pub(crate) struct StatusExchange {
-    gossiped_tip_reports: TokenBucket,
+    /// When to report our mempool's digest after a reorg.
+    reorg_report: Option<Duration>,
+    /// While we lack a block: our tip and best header, and since when they have been the same.
+    search: Option<([BlockHash; 2], Duration)>,
 }
 
 impl StatusExchange {
-    pub(crate) fn new() -> Self {
-        Self {
-            gossiped_tip_reports: TokenBucket::new(GOSSIPED_TIP_REPORTS, MIN_POLL_INTERVAL),
+    /// A peer that never had a disconnected block may never have seen its transactions.
+    pub(crate) fn on_block_disconnected(&mut self, now: Duration) {
+        self.reorg_report = Some(now + REORG_DELAY);
+    }
+
+    /// Whether a status may become due before the next poll.
+    pub(crate) const fn has_work(&self) -> bool {
+        self.reorg_report.is_some() || self.search.is_some()
+    }
+
+    /// Requests statuses at doubling intervals while an announced block does not arrive. A peer that
+    /// has it may have sent us the same announcement, which gossipsub has dropped as a duplicate.
+    pub(crate) fn search(&mut self, ctx: &mut Context, is_reconstructing: bool) {
+        let (now, reader) = (ctx.now(), ctx.chain.reader());
+        let (best, tip) = (reader.best_header(), reader.tip());
+        let state = [tip.hash, best.hash];
+        let current = self.search.filter(|(earlier, _)| *earlier == state);
+        let lacks_block = is_reconstructing || best.chainwork > tip.chainwork;
+        self.search = lacks_block.then(|| current.unwrap_or((state, now)));
+        let Some((_, since)) = self.search else {
+            return;
+        };
+        for (_, peer) in ctx.peers.iter_mut() {
+            let pause = peer.status_at.saturating_sub(since).max(SEARCH_DELAY);
+            if now >= peer.status_at.max(since) + pause
+                && peer.status_request.is_none()
+                && peer
+                    .status
+                    .as_ref()
+                    .is_some_and(|it| it.total_work <= tip.chainwork)
+            {
+                peer.schedule_status(now);
+            }
         }
     }
 
-    /// Reports our tip to the peers that have not been sent it, and polls the others in turn.
-    pub(crate) fn send_due(&mut self, ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay) {
+    pub(crate) fn send_due(&mut self, ctx: &mut Context, sync: &SyncDriver) {
         let (now, tip) = (ctx.now(), ctx.chain.reader().tip());
+        if self.reorg_report.take_if(|due| *due <= now).is_some() {
+            report_tip(ctx, None, &[]);
+        }
         let is_syncing = sync.machine.is_syncing();
-        let mut due: Vec<_> = ctx
+        let due: Vec<_> = ctx
             .peers
             .iter()
             .filter(|(_, peer)| peer.status_request.is_none())
             .filter_map(|(id, peer)| {
-                let has_our_work = peer.status.as_ref()?.total_work >= tip.chainwork;
+                let is_ahead = peer.status.as_ref()?.total_work > tip.chainwork;
                 // Our progress in IBD is of no use to a peer that is ahead.
-                let tip_due = peer.tip_due.filter(|_| !(has_our_work && is_syncing));
-                let is_poll_due = peer.next_poll <= now;
-                (is_poll_due || tip_due.is_some_and(|due| due <= now)).then_some((
-                    has_our_work,
-                    tip_due,
-                    is_poll_due,
-                    *id,
-                ))
+                let due = peer.status_due.filter(|_| !(is_ahead && is_syncing));
+                let is_due = peer.next_poll <= now || due.is_some_and(|due| due <= now);
+                is_due.then_some((*id, peer.status_due.is_none()))
             })
             .collect();
-        // Peers that lack our tip go first, then those that have waited longest.
-        due.sort_unstable();
-        let recipients = ctx.block_recipients();
-        for (_, tip_due, is_poll_due, id) in due {
+        for (id, is_poll) in due {
             let is_allowed = ctx.is_allowed(&id);
             let has_quota = |peer: &mut Peer| is_allowed || peer.status_requests.available(now) > 0;
-            if ctx.peers.get_mut(&id).is_some_and(has_quota)
-                && (is_poll_due
-                    || !(relay.is_recent(&tip.hash) && recipients.contains(&id))
-                    || self.gossiped_tip_reports.try_acquire(now, 1))
-            {
-                send_status(ctx, id, tip_due.is_none());
+            if ctx.peers.get_mut(&id).is_some_and(has_quota) {
+                send_status(ctx, id, is_poll);
             }
         }
     }
 }
 
-/// Makes a status due to every peer, because our tip has changed. Our gossip has left at `sent_at`.
-pub(crate) fn on_tip_changed(ctx: &mut Context, sent_at: Duration) {
-    let (soon, recipients) = (ctx.now() + OUTSIDE_MESH_DELAY, ctx.block_recipients());
+/// Makes a status due to every peer but the `recipients` of our gossip of the new `tip`. A basic
+/// peer may ignore gossip. The others have the block, or will send a status that corrects us.
+pub(crate) fn report_tip(ctx: &mut Context, tip: Option<PeerStatus>, recipients: &[PeerId]) {
+    let now = ctx.now();
     for (id, peer) in ctx.peers.iter_mut() {
-        // An early status makes a peer request the compact block, but a basic peer the full one.
-        let is_urgent = !peer.is_basic && !recipients.contains(id);
-        let due = if is_urgent {
-            sent_at.min(soon)
-        } else {
-            sent_at
-        };
-        peer.tip_due = Some(peer.tip_due.map_or(due, |earlier| earlier.min(due)));
+        if peer.is_basic || !recipients.contains(id) {
+            peer.schedule_status(now);
+        } else if let Some((best, tip)) = peer.best().zip(tip)
+            && best.work < tip.work
+            && tip.best_height.saturating_sub(best.best_height) <= MAX_FOLLOWER_LAG
+        {
+            peer.relayed = Some(tip);
+        }
     }
 }
 
@@ -115,7 +139,7 @@ fn send_status(ctx: &mut Context, id: PeerId, is_poll: bool) {
             is_poll,
             is_crossed: false,
         });
-        peer.tip_due = None;
+        peer.status_due = None;
         peer.next_poll = now + interval;
         peer.status_requests.try_acquire(now, 1);
     }
@@ -123,22 +147,18 @@ fn send_status(ctx: &mut Context, id: PeerId, is_poll: bool) {
     ctx.send_request(id, request, Outgoing::Status);
 }
 
-/// Handles a status that a peer has sent by itself, and that we have answered with the tip `answer`.
+/// Handles a status that a peer has sent by itself.
 pub(crate) fn on_request(
     ctx: &mut Context,
     sync: &SyncDriver,
     relay: &BlockRelay,
     id: PeerId,
     status: Status,
-    answer: BlockHash,
 ) {
     if let Some(peer) = ctx.peers.get_mut(&id) {
         peer.polled_tip = None;
         if let Some(request) = &mut peer.status_request {
             request.is_crossed = true;
-        } else if status.best_hash == answer && relay.is_recent(&answer) {
-            // The peer has our tip, and repeats its request if our response does not arrive.
-            peer.tip_due = None;
         }
     }
     on_status(ctx, sync, relay, id, status);
@@ -164,7 +184,8 @@ pub(crate) fn on_response(
     if request.is_crossed && known.is_some_and(|known| known.total_work >= status.total_work) {
         return;
     }
-    if request.is_poll && is_better && known.is_some_and(|it| it.best_hash != status.best_hash) {
+    let is_new = known.is_some_and(|known| known.best_hash != status.best_hash);
+    if request.is_poll && is_better && is_new && peer.delivered_at <= peer.status_at {
         let due = now + ANNOUNCEMENT_GRACE + peer.latency.unwrap_or_default();
         peer.polled_tip.get_or_insert((due, status.best_hash));
     }
@@ -176,7 +197,7 @@ pub(crate) fn on_failed(ctx: &mut Context, id: &PeerId) {
     let now = ctx.now();
     if let Some(peer) = ctx.peers.get_mut(id) {
         peer.status_request = None;
-        peer.tip_due = Some(now + RETRY_DELAY);
+        peer.status_due = Some(now + RETRY_DELAY);
     }
 }
 
@@ -244,8 +265,15 @@ fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerI
     let needs_rebroadcast = was_behind && status.best_hash == tip.hash && peer.is_basic;
     peer.agent.clone_from(&status.agent);
     peer.next_poll = poll.map_or(peer.next_poll, |poll| now + poll);
-    peer.status = Some(status);
-    peer.relayed = None;
+    // The status may have crossed our gossip.
+    if peer
+        .relayed
+        .take()
+        .is_some_and(|it| it.work > status.total_work)
+    {
+        peer.schedule_status(now + RETRY_DELAY);
+    }
+    (peer.status, peer.status_at) = (Some(status), now);
     let key = peer.key;
     (ctx.last_failure, ctx.lan_failure) = (None, None);
     // A tip whose header we already have needs no further proof.
@@ -272,15 +300,9 @@ pub(crate) fn network_of<'a>(ours: &str, info: &'a identify::Info) -> Option<&'a
         .min_by_key(|net| *net != ours)
 }
 
-/// Interval between status polls of a peer: the target spacing, clamped. A node with a list of
-/// allowed peers doubles the spacing, so that the reports of new blocks replace most polls.
+/// Interval between status polls of a peer: the target spacing, clamped.
 fn poll_interval(ctx: &Context) -> Duration {
     let spacing = u64::from(ctx.chain.reader().spec().target_spacing);
-    let spacing = if ctx.is_restricted() {
-        2 * spacing
-    } else {
-        spacing
-    };
     Duration::from_secs(spacing).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
 }
 

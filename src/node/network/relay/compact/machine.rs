@@ -466,6 +466,10 @@ impl CompactBlocks {
         stalled.into_iter().filter_map(fall_back).collect()
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
     /// The reconstructions in progress, which sync must not duplicate.
     pub(crate) fn reconstructions(&self) -> Vec<Reconstructing> {
         let describe = |(fill, entry): (&ReconstructionId, &Reconstruction)| Reconstructing {

@@ -1,9 +1,8 @@
-//! Background tasks that check block announcements, and submit their blocks to the chain.
+//! Checks block announcements, and submits their blocks to the chain in background tasks.
 
 use std::sync::Arc;
 
 use libp2p::PeerId;
-use libp2p::gossipsub::MessageId;
 use quarry_core::primitives::BlockHeader;
 use quarry_core::util::log;
 
@@ -16,34 +15,16 @@ use crate::wire::BlockGossip;
 
 /// Performs the checks needed before relaying a block announcement: its encoding, the header rules
 /// and, for a full block, the merkle root.
-pub(super) async fn check_announcement(
-    chain: ChainHandle,
-    snapshots: Arc<SnapshotSource>,
-    source: PeerId,
-    id: MessageId,
-    data: Vec<u8>,
-) -> TaskResult {
-    let outcome = match check_block_message(&chain, &snapshots, &data) {
-        Ok(outcome) => outcome,
-        Err(gone) => return TaskResult::ChainStopped(gone),
-    };
-    TaskResult::AnnouncementChecked {
-        source,
-        id,
-        outcome,
-    }
-}
-
-fn check_block_message(
+pub(super) fn check_announcement(
     chain: &ChainHandle,
     snapshots: &SnapshotSource,
     data: &[u8],
-) -> Result<AnnouncementResult, String> {
+) -> AnnouncementResult {
     let message = match BlockGossip::decode(data) {
         Ok(message) => message,
         Err(error) => {
             log::debug!(%error, "malformed block gossip");
-            return Ok(AnnouncementResult::Bad(Misbehavior::BadGossip));
+            return AnnouncementResult::Bad(Misbehavior::BadGossip);
         }
     };
     let (header, form) = (*message.header(), Form::of(&message));
@@ -51,7 +32,7 @@ fn check_block_message(
         BlockGossip::Whole(block) => {
             let mut block = Box::new(PreparedBlock::received(Arc::new(block)));
             if !block.matches_header(chain.reader().spec()) {
-                return Ok(AnnouncementResult::Bad(Misbehavior::BadGossip));
+                return AnnouncementResult::Bad(Misbehavior::BadGossip);
             }
             Announced::Whole(block)
         }
@@ -59,18 +40,18 @@ fn check_block_message(
         BlockGossip::Header(header) => Announced::Header(header),
     };
     if let Err(error) = chain.check_header(&header) {
-        return announcement_result(&error, &header, data).ok_or_else(|| error.to_string());
+        return announcement_result(&error, &header);
     }
     let reader = chain.reader();
     if !snapshots.should_relay(reader, &header) {
-        return Ok(AnnouncementResult::Stale);
+        return AnnouncementResult::Stale;
     }
     let (hash, bytes) = (header.hash(), data.len());
     // The header may be known without the block.
     let have = reader
         .header_info(&hash)
         .is_some_and(|info| info.tx_count.is_some());
-    Ok(if have {
+    if have {
         AnnouncementResult::Known { hash, form, bytes }
     } else {
         AnnouncementResult::NewBlock {
@@ -79,27 +60,23 @@ fn check_block_message(
             bytes,
             content,
         }
-    })
+    }
 }
 
-/// Returns `None` if the chain has stopped.
-fn announcement_result(
-    error: &SubmitError,
-    header: &BlockHeader,
-    data: &[u8],
-) -> Option<AnnouncementResult> {
-    Some(match error {
+fn announcement_result(error: &SubmitError, header: &BlockHeader) -> AnnouncementResult {
+    match error {
         SubmitError::Invalid(_) => AnnouncementResult::Bad(Misbehavior::InvalidHeader),
         // The header itself is valid, so the relaying peer may be honest.
         SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => AnnouncementResult::Stale,
         SubmitError::UnknownParent(_) => AnnouncementResult::UnknownParent {
             parent: header.prev_block,
-            data: data.to_vec(),
         },
         SubmitError::Future { .. } => AnnouncementResult::Future,
-        SubmitError::Mutated(_) | SubmitError::UnknownBlock(_) => AnnouncementResult::OurFault,
-        SubmitError::Stopped | SubmitError::Storage(_) => return None,
-    })
+        SubmitError::Mutated(_)
+        | SubmitError::UnknownBlock(_)
+        | SubmitError::Stopped
+        | SubmitError::Storage(_) => AnnouncementResult::OurFault,
+    }
 }
 
 /// Submits a gossiped block to the chain.
@@ -130,7 +107,7 @@ pub(super) async fn submit_gossip_block(
 pub(super) async fn submit_gossip_header(
     chain: ChainHandle,
     snapshots: Arc<SnapshotSource>,
-    source: PeerId,
+    source: Option<PeerId>,
     header: BlockHeader,
 ) -> TaskResult {
     let has = match chain.submit_headers(vec![header]).await {

@@ -1,26 +1,26 @@
 //! Block relay: checks and forwards peers' announcements, submits their blocks to the chain, and
 //! announces the blocks that did not arrive by gossip.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::PeerId;
 use libp2p::gossipsub::{MessageId, PublishError};
 use quarry_core::consensus::CheckedBlock;
-use quarry_core::primitives::{BlockHash, BlockHeader, Encode};
+use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode};
 use quarry_core::util::{TokenBucket, log};
 
 use super::{block_validation, count_ignored, ignore, liveness, report};
 use crate::chain::PreparedBlock;
 use crate::network::context::{Context, Effect};
 use crate::network::limits::{
-    MAX_BLOCK_VALIDATIONS, MIN_SIDE_BLOCK_COST, TINY_BLOCK, block_transactions_quota,
-    side_blocks_quota,
+    MAX_BLOCK_VALIDATIONS, MIN_SIDE_BLOCK_COST, TINY_BLOCK, side_blocks_quota,
 };
 use crate::network::relay::gossip::{
-    Announcement, Form, Orphan, Orphans, RecentBlocks, ValidationQuota,
+    Form, Incoming, Orphan, Orphans, RecentBlocks, ValidationQuota,
 };
-use crate::network::sync::driver::{SnapshotSource, SyncDriver, exceeds_tip_work};
+use crate::network::sync::driver::{SnapshotSource, SyncDriver, chain_up_to, exceeds_tip_work};
 use crate::network::sync::{BlockValidationResult, ChainSnapshot, PeerStatus, SyncEvent};
 use crate::network::task_result::{Announced, AnnouncementResult, Relay};
 use crate::wire::BlockGossip;
@@ -32,6 +32,12 @@ const MAX_ANNOUNCED_BLOCKS: usize = 8;
 /// Maximum bytes with which one full block is forwarded to the mesh, as for eight peers. Beyond
 /// that, we announce a compact block once we have connected the block.
 const MAX_FORWARDED_BYTES: usize = 8 * MAX_GOSSIP_BLOCK;
+
+/// Announcements whose recipients are remembered until the block becomes our tip.
+const MAX_RECIPIENT_LISTS: usize = 64;
+/// Delay of the status that we request from a peer whose block we cannot use. The peer may have
+/// announced the block before it has connected it.
+const STATUS_DELAY: Duration = Duration::from_secs(1);
 
 /// Owns the state of block gossip.
 pub(crate) struct BlockRelay {
@@ -45,8 +51,8 @@ pub(crate) struct BlockRelay {
     /// Blocks connected since the last announcement that gossip has not carried, oldest first.
     /// `None` if they are too many or too large to announce one by one.
     unannounced: Option<Vec<Arc<CheckedBlock>>>,
-    /// The latest announcement that had no peer to go to. Older ones are not worth a retry.
-    held: Option<Announcement>,
+    /// The peers to which we have gossiped each of the latest blocks, newest first.
+    recipients: VecDeque<(BlockHash, Vec<PeerId>)>,
 }
 
 impl BlockRelay {
@@ -58,7 +64,7 @@ impl BlockRelay {
             recent_blocks: RecentBlocks::default(),
             orphans: Orphans::default(),
             unannounced: Some(Vec::new()),
-            held: None,
+            recipients: VecDeque::new(),
         }
     }
 
@@ -67,45 +73,41 @@ impl BlockRelay {
         self.recent_blocks.contains(hash)
     }
 
-    /// When our latest block announcements have probably left, even on a slow link.
-    pub(crate) const fn announcements_sent_at(&self) -> Duration {
-        self.recent_blocks.sent_at()
+    /// Whether a gossiped block waits for its parent, or for the chain.
+    pub(crate) const fn is_busy(&self) -> bool {
+        self.has_orphans() || !self.quota.is_idle()
     }
 
-    /// Publishes the announcement that had no peer to go to.
-    pub(super) fn on_subscribed(&mut self, ctx: &mut Context) {
-        if let Some(announcement) = self.held.take() {
-            self.publish(ctx, announcement);
-        }
+    fn note_recipients(&mut self, ctx: &Context, hash: BlockHash) {
+        let (gossip, topic) = (&ctx.swarm.behaviour().gossip, ctx.topics.blocks.hash());
+        let mesh = gossip.mesh_peers(&topic).copied().collect();
+        self.recipients.truncate(MAX_RECIPIENT_LISTS - 1);
+        self.recipients.push_front((hash, mesh));
     }
 
-    /// Starts validating an announcement, unless its sender has used up its quota.
-    pub(super) fn on_message(
-        &mut self,
-        ctx: &mut Context,
-        source: PeerId,
-        id: MessageId,
-        data: Vec<u8>,
-    ) {
+    /// The peers that gossip has told of a new tip. It tells none if the block becomes our tip again.
+    pub(crate) fn take_recipients(&mut self, tip: &BlockHash) -> Vec<PeerId> {
+        let mut all = Vec::new();
+        self.recipients.retain_mut(|(hash, peers)| {
+            if hash == tip {
+                all.append(peers);
+            }
+            hash != tip
+        });
+        all
+    }
+
+    /// Checks an announcement, unless its sender has used up its quota.
+    pub(crate) fn on_message(&mut self, ctx: &mut Context, message: Incoming) {
+        let Incoming {
+            source, id, data, ..
+        } = message;
         if self.quota.has_capacity(source, 1) {
             self.check_announcement(ctx, source, id, data);
         } else {
-            ignore(ctx, &id, source);
             request_headers(ctx, source);
+            give_up(ctx, &id, source);
         }
-    }
-
-    fn check_announcement(
-        &mut self,
-        ctx: &mut Context,
-        source: PeerId,
-        id: MessageId,
-        data: Vec<u8>,
-    ) {
-        self.quota.begin(Some(source), 1);
-        let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
-        let call = block_validation::check_announcement(chain, snapshots, source, id, data);
-        ctx.tasks.spawn(call);
     }
 
     /// Holds an announcement until its parent is known, and requests the missing headers.
@@ -113,7 +115,7 @@ impl BlockRelay {
         let (source, id) = (orphan.source, orphan.id.clone());
         request_headers(ctx, source);
         if !self.orphans.add(ctx.now(), orphan) {
-            ignore(ctx, &id, source);
+            give_up(ctx, &id, source);
         }
     }
 
@@ -127,21 +129,20 @@ impl BlockRelay {
             self.check_announcement(ctx, orphan.source, orphan.id, orphan.data);
         }
         for orphan in self.orphans.take_expired(ctx.now()) {
-            ignore(ctx, &orphan.id, orphan.source);
+            give_up(ctx, &orphan.id, orphan.source);
         }
     }
 
-    /// Handles the relay checks on a block announcement: relays it first, then processes it.
-    pub(crate) fn on_announcement_checked(
+    /// Checks a block announcement, relays it, and then processes it.
+    fn check_announcement(
         &mut self,
         ctx: &mut Context,
         source: PeerId,
-        id: &MessageId,
-        outcome: AnnouncementResult,
+        id: MessageId,
+        data: Vec<u8>,
     ) {
-        self.quota.end(Some(source), 1);
-        if let AnnouncementResult::UnknownParent { parent, data } = outcome {
-            let id = id.clone();
+        let outcome = block_validation::check_announcement(&ctx.chain, &self.source, &data);
+        if let AnnouncementResult::UnknownParent { parent } = outcome {
             let orphan = Orphan {
                 source,
                 id,
@@ -171,18 +172,22 @@ impl BlockRelay {
         if relay == Relay::Ignore {
             count_ignored(ctx, source);
         }
-        report(ctx, id, source, relay);
+        let is_relayed = report(ctx, &id, source, relay);
         match outcome {
-            AnnouncementResult::NewBlock { bytes, content, .. } => {
-                self.recent_blocks.note_sending(ctx.now(), bytes);
+            AnnouncementResult::NewBlock { hash, content, .. } => {
+                if is_relayed {
+                    self.note_recipients(ctx, hash);
+                }
                 self.on_new_block(ctx, source, content, is_first);
             }
+            AnnouncementResult::Known { hash, .. } => {
+                note_has(ctx, Some(source), chain_up_to(ctx.chain.reader(), &hash));
+            }
             AnnouncementResult::Bad(misbehavior) => ctx.penalize(source, misbehavior),
-            AnnouncementResult::Known { .. }
-            | AnnouncementResult::UnknownParent { .. }
+            AnnouncementResult::UnknownParent { .. }
             | AnnouncementResult::Stale
             | AnnouncementResult::Future
-            | AnnouncementResult::OurFault => {}
+            | AnnouncementResult::OurFault => ctx.schedule_status(&source, STATUS_DELAY),
         }
     }
 
@@ -202,7 +207,7 @@ impl BlockRelay {
             }),
             (Announced::Compact(_), None) => {}
             // Sync downloads the block once its header is stored.
-            (Announced::Header(header), _) => self.submit_header(ctx, source, header),
+            (Announced::Header(header), _) => self.submit_header(ctx, Some(source), header),
         }
     }
 
@@ -241,18 +246,22 @@ impl BlockRelay {
     }
 
     /// Submits the header of an announced block, so that sync downloads the block.
-    pub(crate) fn submit_header(&mut self, ctx: &mut Context, source: PeerId, header: BlockHeader) {
-        if !self.may_store(ctx, Some(source), &header, header.encoded_len()) {
+    pub(crate) fn submit_header(
+        &mut self,
+        ctx: &mut Context,
+        source: Option<PeerId>,
+        header: BlockHeader,
+    ) {
+        if !self.may_store(ctx, source, &header, header.encoded_len()) {
             return;
         }
-        self.quota.begin(Some(source), 1);
+        self.quota.begin(source, 1);
         let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
         let call = block_validation::submit_gossip_header(chain, snapshots, source, header);
         ctx.tasks.spawn(call);
     }
 
-    /// Notifies sync that a gossiped block or header was processed. The sender has its ancestors,
-    /// whatever its latest status says, so they can be requested from it.
+    /// Notifies sync that a gossiped block or header was processed.
     pub(crate) fn on_submitted(
         &mut self,
         ctx: &mut Context,
@@ -261,12 +270,7 @@ impl BlockRelay {
         snapshot: ChainSnapshot,
     ) {
         self.quota.end(source, 1);
-        let peer = source.and_then(|source| ctx.peers.get_mut(&source));
-        if let (Some(status), Some(peer)) = (has, peer) {
-            peer.relayed = peer.relayed.filter(|best| best.work > status.work).or(has);
-            let peer = peer.key;
-            ctx.notify_sync(SyncEvent::PeerHas { peer, status });
-        }
+        note_has(ctx, source, has);
         ctx.notify_sync(SyncEvent::Snapshot(snapshot));
     }
 
@@ -282,9 +286,9 @@ impl BlockRelay {
     ) {
         let extends_tip = block.block().header.prev_block == ctx.chain.reader().tip().hash;
         if extends_tip && !is_behind(ctx, sync) && !self.is_recent(&block.hash()) {
-            let announcement = self.announcement(ctx, block);
-            if announcement.form != Form::Header {
-                self.publish(ctx, announcement);
+            let message = announcement(block);
+            if Form::of(&message) != Form::Header {
+                self.publish(ctx, &message);
             }
         }
     }
@@ -335,54 +339,58 @@ impl BlockRelay {
 
     /// Announces a block.
     pub(crate) fn publish_block(&mut self, ctx: &mut Context, block: &CheckedBlock) {
-        let announcement = self.announcement(ctx, block);
-        self.publish(ctx, announcement);
-    }
-
-    /// Encodes a block as a compact block, unless it is tiny. Allowed peers get small blocks in full,
-    /// so that a hop takes the link's latency once, whatever their mempools have. So do peers that
-    /// keep lacking transactions.
-    fn announcement(&mut self, ctx: &mut Context, block: &CheckedBlock) -> Announcement {
-        let (now, bytes) = (ctx.now(), block.encoded_len());
-        // Without a nonce, only the header is announced.
-        let nonce = getrandom::u64().ok().filter(|_| ctx.config.compact_blocks);
-        let recent = &mut self.recent_blocks;
-        let max_bytes = if ctx.is_restricted()
-            || nonce.is_none()
-            || peers_lack_transactions(ctx) && may_forward_in_full(ctx, bytes)
-        {
-            MAX_GOSSIP_BLOCK
-        } else {
-            TINY_BLOCK
-        };
-        let message = if bytes <= max_bytes && recent.try_publish_in_full(now, bytes) {
-            BlockGossip::announce(block.block(), nonce)
-        } else {
-            BlockGossip::abbreviate(block.block(), block.txids().iter().copied(), nonce)
-        };
-        let announcement = Announcement::new(block.hash(), &message);
-        recent.note_sending(now, announcement.data.len());
-        announcement
+        self.publish(ctx, &announcement(block));
     }
 
     /// Whether announcements wait for their parent.
-    pub(crate) fn has_orphans(&self) -> bool {
+    pub(crate) const fn has_orphans(&self) -> bool {
         !self.orphans.is_empty()
     }
 
-    /// Publishes an announcement, or holds it until a peer subscribes.
-    fn publish(&mut self, ctx: &mut Context, announcement: Announcement) {
-        self.recent_blocks
-            .note(announcement.hash, announcement.form);
-        let (topic, data) = (ctx.topics.blocks.hash(), announcement.data.clone());
-        match ctx.swarm.behaviour_mut().gossip.publish(topic, data) {
-            // Normal for a node without peers.
-            Err(PublishError::NoPeersSubscribedToTopic) => self.held = Some(announcement),
+    fn publish(&mut self, ctx: &mut Context, message: &BlockGossip) {
+        let (hash, topic) = (message.header().hash(), ctx.topics.blocks.hash());
+        self.recent_blocks.note(hash, Form::of(message));
+        match ctx
+            .swarm
+            .behaviour_mut()
+            .gossip
+            .publish(topic, message.encode())
+        {
+            Ok(_) => self.note_recipients(ctx, hash),
             // After these errors, peers learn of the block from our status.
-            Ok(_) | Err(PublishError::Duplicate | PublishError::AllQueuesFull(_)) => {}
+            Err(
+                PublishError::NoPeersSubscribedToTopic
+                | PublishError::Duplicate
+                | PublishError::AllQueuesFull(_),
+            ) => {}
             Err(error) => log::error!(%error, "cannot publish gossip message"),
         }
     }
+}
+
+/// Encodes a block as a compact block, unless it is tiny.
+fn announcement(block: &CheckedBlock) -> BlockGossip {
+    if block.encoded_len() <= TINY_BLOCK {
+        return BlockGossip::Whole(Block::clone(block.block()));
+    }
+    let txids = block.txids().iter().copied();
+    BlockGossip::abbreviate(block.block(), txids, getrandom::u64().ok())
+}
+
+/// Records the chain that a peer's announcement proves it to have, whatever its latest status says.
+fn note_has(ctx: &mut Context, source: Option<PeerId>, has: Option<PeerStatus>) {
+    let peer = source.and_then(|source| ctx.peers.get_mut(&source));
+    if let (Some(status), Some(peer)) = (has, peer) {
+        peer.relayed = peer.relayed.filter(|best| best.work > status.work).or(has);
+        let peer = peer.key;
+        ctx.notify_sync(SyncEvent::PeerHas { peer, status });
+    }
+}
+
+/// Drops an announcement unchecked. The sender counts us as served, so we request its status.
+fn give_up(ctx: &mut Context, id: &MessageId, source: PeerId) {
+    ignore(ctx, id, source);
+    ctx.schedule_status(&source, STATUS_DELAY);
 }
 
 /// Handles the validation result of a gossiped block. An invalid block is not penalized: the
@@ -394,9 +402,8 @@ pub(crate) fn on_block_validated(
 ) {
     let Some(source) = source else { return };
     match result {
-        BlockValidationResult::Accepted
-        | BlockValidationResult::Future
-        | BlockValidationResult::OurFault => {}
+        BlockValidationResult::Accepted => return,
+        BlockValidationResult::Future | BlockValidationResult::OurFault => {}
         // The node's event logger reports the rejection. The merkle root was checked, so
         // `Mutated` here means a 64-byte coinbase, which honest peers relay.
         BlockValidationResult::Invalid | BlockValidationResult::Mutated => {
@@ -404,15 +411,7 @@ pub(crate) fn on_block_validated(
         }
         BlockValidationResult::UnknownParent => request_headers(ctx, source),
     }
-}
-
-/// Whether a peer has used half of its quota for missing transactions. Blocks that overtake their
-/// transactions, as in a test that pays and mines in a loop, would exhaust the rest.
-fn peers_lack_transactions(ctx: &mut Context) -> bool {
-    let now = ctx.now();
-    let half = block_transactions_quota().available(now) / 2;
-    let mut quotas = ctx.peers.iter_mut().map(|(_, peer)| &mut peer.quotas);
-    quotas.any(|quotas| quotas.block_transactions.available(now) < half)
+    ctx.schedule_status(&source, STATUS_DELAY);
 }
 
 /// Whether the mesh is small enough for a full block of `bytes`.

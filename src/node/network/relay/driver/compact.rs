@@ -81,9 +81,7 @@ impl CompactDriver {
             Action::FetchFull { peer, header } => {
                 let hash = header.hash();
                 log::debug!(block = %hash, "compact block not reconstructed; downloading the full block");
-                if let Some(source) = ctx.peers.by_key(peer) {
-                    blocks.submit_header(ctx, source, header);
-                }
+                blocks.submit_header(ctx, ctx.peers.by_key(peer), header);
             }
         }
     }

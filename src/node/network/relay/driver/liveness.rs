@@ -7,24 +7,17 @@ use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 
 use crate::network::context::Context;
-use crate::network::relay::gossip::Delivery;
 
 /// How much later than a peer's status its gossip may deliver the same block.
 const GOSSIP_GRACE: Duration = Duration::from_secs(3);
 /// Consecutive tips that a mesh peer may report only by status before its gossip counts as broken.
 const MAX_MISSED: u32 = 3;
 
-/// Records which mesh peers delivered block gossip, including duplicates.
-pub(crate) fn on_deliveries(ctx: &mut Context, deliveries: &[Delivery]) {
-    if deliveries.is_empty() {
-        return;
-    }
-    let now = ctx.now();
-    let blocks = ctx.topics.blocks.hash();
-    for delivery in deliveries.iter().filter(|d| d.topic == blocks) {
-        if let Some(peer) = ctx.peers.get_mut(&delivery.peer) {
-            peer.delivered_at = now;
-            peer.missed = 0;
+/// Records which peers have delivered block gossip, including duplicates.
+fn record_deliveries(ctx: &mut Context, now: Duration) {
+    for id in ctx.swarm.behaviour_mut().gossip.block_senders.drain() {
+        if let Some(peer) = ctx.peers.get_mut(&id) {
+            (peer.delivered_at, peer.missed, peer.polled_tip) = (now, 0, None);
         }
     }
 }
@@ -35,6 +28,7 @@ pub(crate) fn on_deliveries(ctx: &mut Context, deliveries: &[Delivery]) {
 /// gossip. A peer that is merely slower, or gets its blocks from us, reports only tips that
 /// gossip has already delivered.
 pub(crate) fn check(ctx: &mut Context, now: Duration) {
+    record_deliveries(ctx, now);
     let spacing = u64::from(ctx.chain.reader().spec().target_spacing);
     let silence = ctx.config.link_times.gossip_silence;
     let timeout = silence.max(Duration::from_secs(spacing * 10));

@@ -6,30 +6,26 @@ pub(crate) mod compact;
 pub(crate) mod liveness;
 pub(crate) mod mempool_responses;
 pub(crate) mod mempool_sync;
-mod readded;
 mod transactions;
-pub(crate) mod tx_validation;
+mod tx_validation;
+
+use std::time::Duration;
 
 pub(crate) use blocks::BlockRelay;
 pub(crate) use compact::CompactDriver;
 use libp2p::PeerId;
 use libp2p::gossipsub::{Event, MessageId};
 use quarry_core::util::log;
-pub(crate) use readded::ReaddedTransactions;
 pub(crate) use transactions::TransactionRelay;
 
 use crate::network::context::Context;
 use crate::network::limits::ignored_quota;
+use crate::network::relay::gossip::{Inbox, Incoming, Kind};
 use crate::network::task_result::Relay;
 
-/// Each message gets exactly one [`report`]: at once if we are overloaded, which is not penalized,
-/// and otherwise when its validation task finishes.
-pub(crate) fn on_event(
-    ctx: &mut Context,
-    blocks: &mut BlockRelay,
-    transactions: &mut TransactionRelay,
-    event: Event,
-) {
+/// Each message gets exactly one [`report`]: without validation if we are overloaded, which is not
+/// penalized, and otherwise after it.
+pub(crate) fn on_event(ctx: &mut Context, inbox: &mut Inbox, event: Event) {
     match event {
         Event::Message {
             propagation_source: source,
@@ -39,18 +35,24 @@ pub(crate) fn on_event(
             if let Some(peer) = ctx.peers.get_mut(&source) {
                 peer.received += 1;
             }
-            if message.topic == ctx.topics.blocks.hash() {
-                blocks.on_message(ctx, source, id, message.data);
-            } else if message.topic == ctx.topics.transactions.hash() {
-                transactions.on_message(ctx, source, id, message.data);
+            // We subscribe to no other topic.
+            let kind = if message.topic == ctx.topics.blocks.hash() {
+                Kind::Block
             } else {
-                report(ctx, &id, source, Relay::Reject);
-            }
+                Kind::Transactions
+            };
+            let message = Incoming {
+                kind,
+                source,
+                id,
+                data: message.data,
+            };
+            inbox.push(ctx.now(), message);
         }
         Event::Subscribed { peer_id, topic } => {
             log::debug!(peer = %peer_id, %topic, "subscribed");
-            blocks.on_subscribed(ctx);
-            transactions.retry_held(ctx);
+            // What we have gossiped since the handshake has not reached this peer.
+            ctx.schedule_status(&peer_id, Duration::ZERO);
         }
         Event::Unsubscribed { .. } => {}
         Event::GossipsubNotSupported { peer_id } => {
@@ -58,6 +60,7 @@ pub(crate) fn on_event(
         }
         Event::SlowPeer { peer_id, .. } => {
             log::debug!(peer = %peer_id, "peer is too slow for gossip");
+            ctx.schedule_status(&peer_id, Duration::ZERO);
         }
     }
 }

@@ -1,44 +1,67 @@
-//! Transaction relay: validates and forwards peers' batches, and publishes and rebroadcasts ours.
+//! Transaction relay: gossips each transaction that is new to our mempool to all peers but its
+//! source. A peer's batch is forwarded as it is if we can, so that gossipsub recognizes its copies.
 
+use std::hash::RandomState;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use futures::stream::FuturesOrdered;
+use hashlink::LinkedHashMap;
 use libp2p::PeerId;
 use libp2p::gossipsub::{MessageId, PublishError};
-use quarry_core::primitives::Transaction;
+use quarry_core::primitives::{Transaction, Txid};
 use quarry_core::util::{TokenBucket, log};
 
 use super::{count_ignored, ignore, report, tx_validation};
 use crate::network::context::{Context, Effect};
-use crate::network::limits::{MAX_TRANSACTION_BYTES, MIN_BATCH_COST, ignored_quota};
-use crate::network::relay::gossip::{Batch, Outbox, ValidationQuota};
-use crate::network::task_result::{BatchResult, Relay};
+use crate::network::limits::{MAX_TRANSACTION_BYTES, MIN_BATCH_COST, MinRate, ignored_quota};
+use crate::network::relay::gossip::{Batch, Incoming, Outbox, ValidationQuota};
+use crate::network::sync::PeerKey;
+use crate::network::task_result::{BatchResult, Relay, TaskResult};
 use crate::network::timer::Timer;
+use crate::wire::encode_transaction_batch;
 
 /// Maximum own transactions per rebroadcast. The remainder follows in later rounds.
 const MAX_REBROADCAST: usize = 1_000;
-/// Interval for rebroadcasting our unconfirmed transactions, while a peer compares no digests.
+/// Interval for rebroadcasting our unconfirmed transactions to basic peers.
 const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
-/// Delay of an early rebroadcast, such as after a peer has synced to our tip.
+/// Delay of an early rebroadcast, after a basic peer has synced to our tip.
 const EARLY_REBROADCAST_DELAY: Duration = Duration::from_millis(500);
 /// Minimum interval between rebroadcasts.
 const MIN_REBROADCAST_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long after a batch more may be queued for us: a full batch takes 2.6 s at 200 kbit/s.
-const RECEIVING_TIME: Duration = Duration::from_secs(3);
+/// While gossip arrives at this rate, more of it may be queued for us on a slow link.
+const BUSY_RATE: MinRate = MinRate {
+    kbit_per_second: 200,
+};
+/// How long that lasts after a batch, at most: a full one takes 2.6 s at that rate.
+const MAX_RECEIVING_TIME: Duration = Duration::from_secs(3);
+/// Orphans whose source is remembered: as many as the mempool holds.
+const MAX_ORPHAN_SOURCES: usize = 3_000;
+
+/// A peer's batch after its validation.
+pub(crate) struct Validated {
+    source: PeerId,
+    id: MessageId,
+    bytes: usize,
+    result: BatchResult,
+}
 
 /// Owns the state of transaction gossip.
 pub(crate) struct TransactionRelay {
+    /// Separate tasks could submit or forward a child before its parent.
+    pub(crate) validations: FuturesOrdered<BoxFuture<'static, Validated>>,
     quota: ValidationQuota,
     /// Limits relayed batches to what a peer tolerates if it already has all of them.
     relayed: TokenBucket,
     outbox: Outbox,
+    /// Oldest first. Peers choose the keys.
+    orphan_sources: LinkedHashMap<Txid, PeerKey, RandomState>,
     /// Until when gossip counts as arriving.
     receiving_until: Duration,
     rebroadcast_timer: Timer,
     last_rebroadcast: Duration,
-    /// Whether [`Self::rebroadcast_soon`] has asked for the next rebroadcast.
-    is_requested: bool,
     /// Index among our own transactions at which the next rebroadcast starts.
     next_rebroadcast: usize,
 }
@@ -46,71 +69,49 @@ pub(crate) struct TransactionRelay {
 impl TransactionRelay {
     pub(crate) fn new() -> Self {
         Self {
+            validations: FuturesOrdered::new(),
             quota: ValidationQuota::new(MAX_TRANSACTION_BYTES, MIN_BATCH_COST),
             relayed: ignored_quota().with_margin(),
             outbox: Outbox::default(),
+            orphan_sources: LinkedHashMap::default(),
             receiving_until: Duration::ZERO,
             rebroadcast_timer: Timer::new(REBROADCAST_INTERVAL),
             last_rebroadcast: Duration::ZERO,
-            is_requested: false,
             next_rebroadcast: 0,
         }
     }
 
-    /// Queues the batches that could not be published.
-    pub(super) fn retry_held(&mut self, ctx: &Context) {
-        // A peer could prefer a transaction that we have replaced or dropped meanwhile.
-        self.outbox
-            .retain_held(|tx| ctx.mempool.get_cached(&tx.txid()).is_some());
-        if self.outbox.has_held() {
-            self.outbox.rebroadcast(std::iter::empty());
-        }
-    }
-
     /// Starts validating a batch, unless its sender has used up its quota.
-    pub(super) fn on_message(
-        &mut self,
-        ctx: &mut Context,
-        source: PeerId,
-        id: MessageId,
-        data: Vec<u8>,
-    ) {
-        self.receiving_until = ctx.now() + RECEIVING_TIME;
-        if self.quota.has_capacity(source, data.len()) {
-            self.quota.begin(Some(source), data.len());
-            let call = tx_validation::validate_batch(ctx.mempool.clone(), source, id, data);
-            ctx.tasks.spawn(call);
-        } else {
+    pub(crate) fn on_message(&mut self, ctx: &mut Context, message: Incoming) {
+        let (now, source, bytes) = (ctx.now(), message.source, message.data.len());
+        let sent_at = self.receiving_until.max(now) + BUSY_RATE.earned_by(bytes);
+        self.receiving_until = sent_at.min(now + MAX_RECEIVING_TIME);
+        if !self.quota.has_capacity(source, bytes) {
             ctx.emit(Effect::TransactionsDropped(source));
-            ignore(ctx, &id, source);
+            return ignore(ctx, &message.id, source);
         }
+        self.quota.begin(Some(source), bytes);
+        let mempool = ctx.mempool.clone();
+        self.validations.push_back(Box::pin(async move {
+            Validated {
+                source,
+                id: message.id,
+                bytes,
+                result: tx_validation::validate_batch(&mempool, source, message.data).await,
+            }
+        }));
     }
 
-    /// Relays a validated batch, or announces its new transactions ourselves.
-    pub(crate) fn on_batch_validated(
-        &mut self,
-        ctx: &mut Context,
-        source: PeerId,
-        id: &MessageId,
-        bytes: usize,
-        result: BatchResult,
-    ) {
-        self.quota.end(Some(source), bytes);
+    /// Forwards a validated batch, or announces its new transactions ourselves.
+    pub(crate) fn on_batch_validated(&mut self, ctx: &mut Context, batch: Validated) {
+        let (now, source, result) = (ctx.now(), batch.source, batch.result);
+        self.quota.end(Some(source), batch.bytes);
         if result.relay == Relay::Ignore && result.new.is_empty() {
             count_ignored(ctx, source);
         }
-        let now = ctx.now();
-        let relay = match result.relay {
-            Relay::Accept if bytes > ctx.swarm.behaviour().gossip.max_relayed_bytes() => {
-                Relay::Ignore
-            }
-            relay => self.within_quota(now, relay),
-        };
-        let is_relayed = report(ctx, id, source, relay);
         if let Some(misbehavior) = result.misbehavior {
             ctx.penalize(source, misbehavior);
-        }
-        if result.is_early {
+        } else if !result.is_complete {
             ctx.emit(Effect::TransactionsDropped(source));
         }
         if result.relay == Relay::Accept
@@ -118,29 +119,49 @@ impl TransactionRelay {
         {
             peer.transactions_at = Some(now);
         }
-        for transaction in result.left_to_announce(is_relayed) {
-            self.relay(ctx, transaction);
+        let key = ctx.peers.get(&source).map(|peer| peer.key);
+        if let Some(key) = key {
+            self.note_orphans(result.orphans, key);
+        }
+        // Beyond this rate, the transactions of all peers share our own, larger batches.
+        let has_quota = result.new.is_empty() || self.relayed.try_acquire(now, 1);
+        let relay = match result.relay {
+            Relay::Accept if !has_quota => Relay::Ignore,
+            relay => relay,
+        };
+        if report(ctx, &batch.id, source, relay) {
+            let gossip = &mut ctx.swarm.behaviour_mut().gossip;
+            gossip.on_batch_sent(&batch.id, batch.bytes);
+        } else {
+            self.announce(result.new, key.filter(|_| has_quota));
         }
     }
 
-    /// Applies the relay rate limit to a validated batch. Over the limit, the batch is not
-    /// forwarded, and its new transactions go out in our own, larger batches.
-    fn within_quota(&mut self, now: Duration, relay: Relay) -> Relay {
-        match relay {
-            Relay::Accept if !self.relayed.try_acquire(now, 1) => Relay::Ignore,
-            Relay::Accept | Relay::Ignore | Relay::Reject => relay,
+    /// Remembers the source of transactions that the mempool may accept later.
+    pub(super) fn note_orphans(&mut self, txids: impl IntoIterator<Item = Txid>, source: PeerKey) {
+        for txid in txids {
+            self.orphan_sources.replace(txid, source);
+            if self.orphan_sources.len() > MAX_ORPHAN_SOURCES {
+                self.orphan_sources.pop_front();
+            }
         }
     }
 
-    /// Adds a transaction to the next outgoing batch.
-    pub(crate) fn announce(&mut self, transaction: Arc<Transaction>) {
-        self.outbox.add(transaction);
+    /// Gossips a transaction that is local, or was an orphan.
+    pub(crate) fn on_added(&mut self, txid: &Txid, transaction: Arc<Transaction>) {
+        let source = self.orphan_sources.remove(txid);
+        self.outbox.add(transaction, source.as_slice());
     }
 
-    /// Like [`Self::announce`], for a transaction from a peer.
-    pub(super) fn relay(&mut self, ctx: &Context, transaction: Arc<Transaction>) {
-        let max_bytes = ctx.swarm.behaviour().gossip.max_relayed_bytes();
-        self.outbox.add_within(transaction, max_bytes);
+    /// Gossips transactions to all peers but their `source`.
+    pub(super) fn announce(
+        &mut self,
+        transactions: Vec<Arc<Transaction>>,
+        source: Option<PeerKey>,
+    ) {
+        for transaction in transactions {
+            self.outbox.add(transaction, source.as_slice());
+        }
     }
 
     /// Whether peers may still have gossip queued for us.
@@ -149,57 +170,36 @@ impl TransactionRelay {
     }
 
     /// Whether transactions wait to be published.
-    pub(crate) fn has_batch(&self) -> bool {
-        self.outbox.has_batch()
+    pub(crate) const fn has_batch(&self) -> bool {
+        !self.outbox.is_empty()
     }
 
-    /// Publishes the batches that are due at `now`.
-    pub(crate) fn flush(&mut self, ctx: &mut Context, now: Duration) {
-        for batch in self.outbox.take_ready(now) {
-            self.publish(ctx, batch);
+    /// Publishes the batches that are due.
+    pub(crate) fn publish_due(&mut self, ctx: &mut Context) {
+        for batch in self.outbox.take_ready(ctx.now()) {
+            publish(ctx, &batch, 0);
         }
     }
 
-    /// Publishes a batch, or holds it for a retry if that fails.
-    fn publish(&mut self, ctx: &mut Context, batch: Batch) {
-        let (topic, data) = (ctx.topics.transactions.hash(), batch.data.clone());
-        match ctx.swarm.behaviour_mut().gossip.publish(topic, data) {
-            Ok(_) => {
-                let txids = batch.transactions.iter().map(|tx| tx.txid());
-                ctx.mempool.mark_broadcast(txids);
-            }
-            // Normal for a node without peers.
-            Err(PublishError::NoPeersSubscribedToTopic) => self.outbox.hold(batch),
-            // Another node has published the same batch, which we have not forwarded if we had all
-            // of its transactions.
-            Err(PublishError::Duplicate) if let Ok(round) = getrandom::u32() => {
-                self.publish(ctx, Batch::new(batch.transactions, round))
-            }
-            // Gossipsub has marked these bytes as seen and will never send them.
-            Err(PublishError::Duplicate | PublishError::AllQueuesFull(_)) => {
-                self.outbox.hold(batch);
-                self.advance_rebroadcast(ctx.now());
-            }
-            Err(error) => log::error!(%error, "cannot publish gossip message"),
+    /// Publishes all batches, as before a block that may contain their transactions.
+    pub(crate) fn flush(&mut self, ctx: &mut Context) {
+        for batch in self.outbox.take_all() {
+            publish(ctx, &batch, 0);
         }
     }
 
-    pub(crate) const fn until_rebroadcast(&self, now: Duration) -> Duration {
-        self.rebroadcast_timer.remaining(now)
-    }
-
-    /// Starts a rebroadcast if it is due. Peers that compare digests fetch what they lack, so they
-    /// get only the batches that could not be published.
+    /// Starts a rebroadcast if it is due. It takes the place of mempool sync for basic peers.
     pub(crate) fn rebroadcast_if_due(&mut self, ctx: &mut Context, now: Duration) {
-        if !self.take_rebroadcast_due(now) {
-            return;
-        }
-        let has_basic_peer = ctx.peers.iter().any(|(_, peer)| peer.is_basic);
-        if std::mem::take(&mut self.is_requested) || has_basic_peer {
-            let call = tx_validation::own_transactions(ctx.mempool.clone());
-            ctx.tasks.spawn(call);
-        } else {
-            self.retry_held(ctx);
+        if ctx
+            .peers
+            .iter()
+            .any(|(_, peer)| peer.is_basic && peer.status.is_some())
+            && self.take_rebroadcast_due(now)
+        {
+            let mempool = ctx.mempool.clone();
+            let own =
+                async move { TaskResult::OwnTransactions(mempool.local_transactions().await) };
+            ctx.tasks.spawn(own);
         }
     }
 
@@ -214,18 +214,14 @@ impl TransactionRelay {
 
     /// Rebroadcasts our own transactions soon.
     pub(crate) fn rebroadcast_soon(&mut self, now: Duration) {
-        self.is_requested = true;
-        self.advance_rebroadcast(now);
-    }
-
-    fn advance_rebroadcast(&mut self, now: Duration) {
         let earliest = self.last_rebroadcast + MIN_REBROADCAST_INTERVAL;
         self.rebroadcast_timer
             .advance_to(earliest.max(now + EARLY_REBROADCAST_DELAY));
     }
 
-    /// Rebroadcasts our own unconfirmed transactions. `own` must list parents before children.
-    pub(crate) fn rebroadcast_own(&mut self, own: &[Arc<Transaction>]) {
+    /// Rebroadcasts our own unconfirmed transactions to all peers but the `excluded` ones. `own` must
+    /// list parents before children.
+    pub(crate) fn rebroadcast_own(&mut self, own: &[Arc<Transaction>], excluded: &[PeerKey]) {
         let begin = if own.len() > MAX_REBROADCAST {
             self.next_rebroadcast % own.len()
         } else {
@@ -233,8 +229,30 @@ impl TransactionRelay {
         };
         let count = own.len().min(MAX_REBROADCAST);
         self.next_rebroadcast = begin + count;
-        let chosen = own.iter().cycle().skip(begin).take(count);
-        self.outbox.rebroadcast(chosen);
+        for transaction in own.iter().cycle().skip(begin).take(count) {
+            self.outbox.add(Arc::clone(transaction), excluded);
+        }
+    }
+}
+
+/// Each `round` gives the same transactions other bytes.
+fn publish(ctx: &mut Context, batch: &Batch, round: u32) {
+    let data = encode_transaction_batch(batch.transactions.iter().map(Arc::as_ref), round);
+    let excluded = batch.excluded.iter();
+    let excluded: Vec<_> = excluded.filter_map(|key| ctx.peers.by_key(*key)).collect();
+    let gossip = &mut ctx.swarm.behaviour_mut().gossip;
+    match gossip.publish_batch(data, &excluded) {
+        Ok(()) => {
+            let txids = batch.transactions.iter().map(|tx| tx.txid());
+            ctx.mempool.mark_broadcast(txids);
+        }
+        // We have sent these bytes before, or have received them without forwarding them.
+        Err(PublishError::Duplicate) if let Ok(round) = getrandom::u32() => {
+            publish(ctx, batch, round)
+        }
+        // A status follows a subscription or a full queue, and starts mempool sync.
+        Err(PublishError::NoPeersSubscribedToTopic | PublishError::AllQueuesFull(_)) => {}
+        Err(error) => log::error!(%error, "cannot publish gossip message"),
     }
 }
 
@@ -268,7 +286,7 @@ mod tests {
         let mut peer_quota = ignored_quota();
         let mut relayed = 0;
         for now in (0..60_000).flat_map(|now| [now; 2]) {
-            if gossip.within_quota(ms(now), Relay::Accept) == Relay::Accept {
+            if gossip.relayed.try_acquire(ms(now), 1) {
                 relayed += 1;
                 assert!(
                     peer_quota.try_acquire(ms(now), 1),
@@ -277,7 +295,6 @@ mod tests {
             }
         }
         assert!(relayed > 20_000, "{relayed}");
-        assert_eq!(gossip.within_quota(ms(0), Relay::Reject), Relay::Reject);
     }
 
     /// Transactions beyond the first 1,000 must be rebroadcast too.
@@ -295,8 +312,8 @@ mod tests {
             .collect();
         let mut gossip = TransactionRelay::new();
         let mut repeat = |own: &[Arc<Transaction>]| -> Vec<u32> {
-            gossip.rebroadcast_own(own);
-            let ready = gossip.outbox.take_ready(ms(u64::MAX)).into_iter();
+            gossip.rebroadcast_own(own, &[]);
+            let ready = gossip.outbox.take_all().into_iter();
             let reported = ready.flat_map(|batch| batch.transactions);
             reported.map(|transaction| transaction.lock_time).collect()
         };

@@ -1,17 +1,15 @@
-//! Background tasks that submit peers' transactions to the mempool and query our own.
+//! Submits peers' transactions to the mempool.
 
 use std::sync::Arc;
 
 use libp2p::PeerId;
-use libp2p::gossipsub::MessageId;
-use quarry_core::consensus::RuleError;
 use quarry_core::primitives::{BlockHash, Transaction};
 use quarry_core::util::log;
 
 use crate::mempool::{Accepted, MempoolHandle, RejectError, TxSource};
 use crate::network::peers::Misbehavior;
 use crate::network::relay::Rejection;
-use crate::network::task_result::{BatchResult, PageResult, Relay, TaskResult};
+use crate::network::task_result::{BatchResult, PageResult, Relay};
 use crate::wire::{MempoolPage, decode_transaction_batch};
 
 /// Greatest age, in seconds, at which a downloaded transaction is gossiped. Gossip carries no age, so
@@ -23,43 +21,41 @@ const MAX_GOSSIP_AGE: u32 = 3_600;
 /// A batch is relayed only if every transaction is valid. A peer that relays a transaction invalid
 /// in any chain state has therefore skipped validation and is penalized. State-dependent rejections
 /// are never penalized; we announce the accepted transactions in our own batch.
-pub(crate) async fn validate_batch(
-    mempool: MempoolHandle,
+pub(super) async fn validate_batch(
+    mempool: &MempoolHandle,
     source: PeerId,
-    id: MessageId,
     data: Vec<u8>,
-) -> TaskResult {
-    let bytes = data.len();
+) -> BatchResult {
     let decoded = decode_transaction_batch(&data);
     drop(data);
-    let result = match decoded {
-        Ok(batch) => submit(&mempool, source, batch.into_iter().map(Arc::new).collect()).await,
+    match decoded {
+        Ok(batch) => {
+            let transactions: Vec<_> = batch.into_iter().map(Arc::new).collect();
+            let from = TxSource::Peer(source.to_string().into());
+            let results = mempool.submit_many(transactions.clone(), from).await;
+            batch_result(transactions.into_iter().zip(results))
+        }
         Err(error) => {
             log::debug!(%error, "malformed transaction gossip");
             BatchResult {
-                is_early: false,
                 relay: Relay::Reject,
                 misbehavior: Some(Misbehavior::BadGossip),
+                is_complete: false,
+                orphans: Vec::new(),
                 new: Vec::new(),
             }
         }
-    };
-    TaskResult::BatchValidated {
-        source,
-        id,
-        bytes,
-        result,
     }
 }
 
 /// Validates a page of a peer's mempool. As with gossip, a
 /// transaction that is invalid in any chain state is penalized.
-pub(crate) async fn validate_mempool_page(
+pub(super) async fn validate_mempool_page(
     mempool: MempoolHandle,
     source: PeerId,
     page: MempoolPage,
     tip: BlockHash,
-) -> TaskResult {
+) -> PageResult {
     let MempoolPage {
         transactions,
         next,
@@ -78,14 +74,13 @@ pub(crate) async fn validate_mempool_page(
         }
     }
     let is_invalid = failed.iter().any(|(_, error)| error.is_misbehavior());
-    let page = PageResult {
+    PageResult {
         misbehavior: is_invalid.then_some(Misbehavior::InvalidTransaction),
         new,
         rejected: rejections(&mempool, failed).await,
         tip,
         next,
-    };
-    TaskResult::MempoolPageValidated(source, page)
+    }
 }
 
 /// Looks up the conflicts of rejected transactions.
@@ -104,39 +99,23 @@ async fn rejections(
     failed.into_iter().map(describe).collect()
 }
 
-async fn submit(
-    mempool: &MempoolHandle,
-    source: PeerId,
-    transactions: Vec<Arc<Transaction>>,
-) -> BatchResult {
-    let from = TxSource::Peer(source.to_string().into());
-    let results = mempool.submit_many(transactions.clone(), from).await;
-    batch_result(transactions.into_iter().zip(results))
-}
-
-/// Whether later blocks can make a rejected transaction valid. Orphans are retried by the mempool.
-const fn is_premature(error: &RejectError) -> bool {
-    matches!(
-        error,
-        RejectError::NotFinal { .. }
-            | RejectError::Rule(
-                RuleError::SequenceLock { .. } | RuleError::ImmatureCoinbase { .. }
-            )
-    )
+/// Whether the mempool keeps a rejected transaction until its parents arrive.
+pub(super) const fn is_orphan(error: &RejectError) -> bool {
+    matches!(error, RejectError::MissingInputs { .. })
 }
 
 fn batch_result(
     results: impl Iterator<Item = (Arc<Transaction>, Result<Accepted, RejectError>)>,
 ) -> BatchResult {
     let (mut all_valid, mut misbehavior) = (true, None);
-    let (mut new, mut is_early) = (Vec::new(), false);
+    let (mut new, mut orphans) = (Vec::new(), Vec::new());
     for (transaction, result) in results {
         match result {
             Ok(accepted) if accepted.newly => new.push(transaction),
             Ok(_) | Err(RejectError::AlreadyInMempool | RejectError::AlreadyKnown) => {}
             Err(error) => {
                 all_valid = false;
-                is_early |= is_premature(&error);
+                orphans.extend(is_orphan(&error).then(|| transaction.txid()));
                 if error.is_misbehavior() {
                     log::debug!(%error, "batch contains an invalid transaction");
                     misbehavior = Some(Misbehavior::InvalidTransaction);
@@ -152,14 +131,10 @@ fn batch_result(
     BatchResult {
         relay,
         misbehavior,
-        is_early,
+        is_complete: all_valid,
+        orphans,
         new,
     }
-}
-
-/// Fetches the mempool transactions that were submitted locally.
-pub(crate) async fn own_transactions(mempool: MempoolHandle) -> TaskResult {
-    TaskResult::OwnTransactions(mempool.local_transactions().await)
 }
 
 #[cfg(test)]
@@ -197,35 +172,20 @@ mod tests {
                 outpoint: OutPoint::NULL,
             })
         };
-        let check = |results, relay, misbehavior, announced| {
+        let check = |results, relay, misbehavior, new| {
             let result = result_of(results);
             assert_eq!((result.relay, result.misbehavior), (relay, misbehavior));
-            let is_relayed = relay == Relay::Accept;
-            assert_eq!(result.left_to_announce(is_relayed).len(), announced);
+            assert_eq!(result.new.len(), new);
         };
         let (good, known) = (accepted(true), accepted(false));
-        check(vec![good.clone(), known.clone()], Relay::Accept, None, 0);
+        check(vec![good.clone(), known.clone()], Relay::Accept, None, 1);
         let in_chain = Err(RejectError::AlreadyKnown);
-        check(vec![good.clone(), in_chain], Relay::Accept, None, 0);
+        check(vec![good.clone(), in_chain], Relay::Accept, None, 1);
         check(vec![known], Relay::Ignore, None, 0);
         check(vec![good.clone(), unknown()], Relay::Ignore, None, 1);
         let misbehavior = Some(Misbehavior::InvalidTransaction);
         let bad = Err(RejectError::Coinbase);
         check(vec![good, unknown(), bad], Relay::Reject, misbehavior, 1);
-    }
-
-    /// Gossipsub does not forward a message whose validation finishes late, as with a busy mempool.
-    #[test]
-    fn late_validated_transactions_are_announced_again() {
-        let new = Ok(Accepted {
-            txid: Txid::ZERO,
-            fee: Amount::ZERO,
-            size: 100,
-            newly: true,
-        });
-        let result = result_of(vec![new]);
-        assert_eq!(result.relay, Relay::Accept);
-        assert_eq!(result.left_to_announce(false).len(), 1);
     }
 
     /// Only locally submitted transactions are rebroadcast.
@@ -242,10 +202,6 @@ mod tests {
             .unwrap();
         let peer = TxSource::Peer("a peer".into());
         mempool.submit_blocking(theirs, peer).unwrap();
-        let runtime = tokio::runtime::Runtime::new().unwrap();
-        match runtime.block_on(own_transactions(mempool.clone())) {
-            TaskResult::OwnTransactions(own) => assert_eq!(own, [Arc::new(ours)]),
-            other => panic!("unexpected {other:?}"),
-        }
+        assert_eq!(mempool.local_transactions_blocking(), [Arc::new(ours)]);
     }
 }

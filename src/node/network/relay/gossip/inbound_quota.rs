@@ -8,14 +8,16 @@
 //! `duplicate_cache_time` and `history_length` bound them only by age, and
 //! `max_ihave_messages_heartbeat` applies to each peer.
 
-use std::collections::HashMap;
-use std::hash::{Hash, Hasher};
+use std::collections::{HashMap, HashSet};
+use std::hash::{Hash, Hasher, RandomState};
 use std::ops::{Deref, DerefMut};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use hashlink::LinkedHashMap;
 use libp2p::core::transport::PortUse;
 use libp2p::core::{Endpoint, UpgradeInfo};
+use libp2p::gossipsub::{MessageAcceptance, MessageId, PublishError, TopicHash};
 use libp2p::swarm::{
     ConnectionDenied, ConnectionHandler, ConnectionId, FromSwarm, NetworkBehaviour, THandler,
     THandlerInEvent, THandlerOutEvent, ToSwarm,
@@ -23,36 +25,49 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId, gossipsub};
 use quarry_core::util::TokenBucket;
 
-use super::settings::MAX_TRANSACTION_MESSAGE;
-use super::{GossipBehaviour, NoIpTracking};
+use super::send_window::{SendWindow, Upgrade, idontwant};
+use super::settings::message_id;
+use super::{GossipBehaviour, NoIpTracking, Topics};
 use crate::network::discovery::{ip_of, is_local};
-use crate::network::limits::{
-    MAX_BATCH_COPIES_BYTES, MAX_PEERS_FOR_ANY_BATCH, gossip_state_quota, shared_gossip_state_quota,
-};
+use crate::network::limits::{gossip_state_quota, shared_gossip_state_quota};
 use crate::network::timer::Clock;
 
 type HandlerEvent = THandlerOutEvent<GossipBehaviour>;
 
 /// The state that a message leaves for two minutes, in bytes.
 const MESSAGE_COST: usize = 512;
-/// The data of a message counts only in this proportion, because it is cached for just 8 s.
+/// The data of a message counts only in this proportion, because it is cached for under 10 s.
 const DATA_DISCOUNT: usize = 16;
 /// The state of each item of a control message, besides its bytes.
 const ITEM_COST: usize = 64;
+/// How long further copies of a message are free. Every peer forwards one within moments.
+const COPY_TIME: Duration = Duration::from_secs(10);
 
 pub(crate) struct InboundQuota {
     inner: NoIpTracking,
-    quotas: HashMap<ConnectionId, TokenBucket>,
+    topics: Topics,
+    quotas: HashMap<ConnectionId, (PeerId, TokenBucket)>,
     shared: TokenBucket,
+    /// The messages that these peers have paid for, oldest first. The peers choose the keys.
+    admitted: LinkedHashMap<MessageId, Duration, RandomState>,
+    window: SendWindow,
+    upgrade: Option<Upgrade>,
+    /// All peers that have delivered block gossip. Gossipsub reports only the first for a message.
+    pub(crate) block_senders: HashSet<PeerId>,
     clock: Clock,
 }
 
 impl InboundQuota {
-    pub(crate) fn new(inner: NoIpTracking) -> Self {
+    pub(crate) fn new(inner: NoIpTracking, topics: Topics) -> Self {
         Self {
             inner,
+            topics,
             quotas: HashMap::new(),
             shared: shared_gossip_state_quota(),
+            admitted: LinkedHashMap::default(),
+            window: SendWindow::default(),
+            upgrade: None,
+            block_senders: HashSet::new(),
             clock: Clock::start(),
         }
     }
@@ -62,30 +77,110 @@ impl InboundQuota {
         self.quotas.remove(&connection);
     }
 
-    /// The largest transaction batch of a peer that the send queues can afford.
-    pub(crate) fn max_relayed_bytes(&self) -> usize {
-        match self.quotas.len() {
-            ..=MAX_PEERS_FOR_ANY_BATCH => MAX_TRANSACTION_MESSAGE,
-            peers => MAX_BATCH_COPIES_BYTES / peers,
+    /// Publishes a batch of transactions to all peers but the `excluded` ones.
+    pub(crate) fn publish_batch(
+        &mut self,
+        data: Vec<u8>,
+        excluded: &[PeerId],
+    ) -> Result<(), PublishError> {
+        let (topic, bytes) = (self.topics.transactions.hash(), data.len());
+        let publish = |gossip: &mut GossipBehaviour| gossip.publish(topic, data);
+        let id = with_score(&mut self.inner, excluded, f64::NEG_INFINITY, publish)?;
+        self.on_batch_sent(&id, bytes);
+        Ok(())
+    }
+
+    /// Records that a batch of transactions has entered the send queues.
+    pub(crate) fn on_batch_sent(&mut self, id: &MessageId, bytes: usize) {
+        self.window.push(id, bytes);
+        self.withdraw_excess();
+    }
+
+    /// Removes the batches that have left the [`SendWindow`] from the queues and the cache.
+    fn withdraw_excess(&mut self) {
+        while let Some(id) = self.window.pop_excess(self.quotas.len()) {
+            let event = self.upgrade.as_ref().and_then(|it| idontwant(it, &id));
+            let Some(HandlerEvent::Message { rpc, .. }) = event else {
+                continue;
+            };
+            for (connection, (peer, _)) in &self.quotas {
+                let event = HandlerEvent::Message {
+                    rpc: rpc.clone(),
+                    invalid_messages: Vec::new(),
+                };
+                // Gossipsub ignores the control messages of a peer with a low score.
+                with_score(&mut self.inner, &[*peer], f64::INFINITY, |gossip| {
+                    gossip.on_connection_handler_event(*peer, *connection, event);
+                });
+            }
+            if let Some((peer, _)) = self.quotas.values().next() {
+                let inner = &mut self.inner;
+                inner.report_message_validation_result(&id, peer, MessageAcceptance::Ignore);
+            }
         }
     }
 
-    fn add_quota(&mut self, now: Duration, connection: ConnectionId) {
+    fn add_quota(&mut self, now: Duration, connection: ConnectionId, peer: PeerId) {
         // It starts empty, or each reconnection would earn a full one.
         let mut quota = gossip_state_quota();
         let tokens = quota.available(now);
         quota.charge(tokens);
-        self.quotas.insert(connection, quota);
+        self.quotas.insert(connection, (peer, quota));
+        self.withdraw_excess();
     }
 
     fn admits(&mut self, now: Duration, connection: ConnectionId, cost: usize) -> bool {
-        let Some(quota) = self.quotas.get_mut(&connection) else {
+        let Some((_, quota)) = self.quotas.get_mut(&connection) else {
             return true;
         };
         let cost = cost as u64;
         let pays = |it: &mut TokenBucket| it.available(now) >= cost && it.try_acquire(now, cost);
         pays(quota) || pays(&mut self.shared)
     }
+
+    /// Charges for a message. A copy of a recent one is dropped instead, or a class that is also
+    /// connected to each other would pay for each payment once per student.
+    fn admits_message(
+        &mut self,
+        now: Duration,
+        connection: ConnectionId,
+        topic: &TopicHash,
+        data: &[u8],
+    ) -> bool {
+        while self
+            .admitted
+            .front()
+            .is_some_and(|it| *it.1 + COPY_TIME <= now)
+        {
+            self.admitted.pop_front();
+        }
+        let (id, cost) = (
+            message_id(topic, data),
+            MESSAGE_COST + data.len() / DATA_DISCOUNT,
+        );
+        let is_admitted = !self.admitted.contains_key(&id) && self.admits(now, connection, cost);
+        if is_admitted {
+            self.admitted.insert(id, now);
+        }
+        is_admitted
+    }
+}
+
+/// Gives `peers` a score for the duration of a call, which has no other way to single them out.
+fn with_score<T>(
+    gossip: &mut GossipBehaviour,
+    peers: &[PeerId],
+    score: f64,
+    call: impl FnOnce(&mut GossipBehaviour) -> T,
+) -> T {
+    for peer in peers {
+        gossip.set_application_score(peer, score);
+    }
+    let result = call(gossip);
+    for peer in peers {
+        gossip.set_application_score(peer, 0.0);
+    }
+    result
 }
 
 /// Adds up the cost of a control message through its `Hash`, because its fields are private.
@@ -133,12 +228,12 @@ impl NetworkBehaviour for InboundQuota {
         }
         // Gossipsub queues 20,000 IDONTWANT messages (6 MB) for a peer that does not read, unless
         // the first version reported for that peer lacks them.
-        let versions = handler.listen_protocol().upgrade().protocol_info();
-        let mut versions = versions.into_iter().filter_map(|it| it.left());
+        self.upgrade = handler.listen_protocol().upgrade().clone().left();
+        let mut versions = self.upgrade.iter().flat_map(UpgradeInfo::protocol_info);
         if let Some(version) = versions.find(|it| it.as_ref() == "/meshsub/1.1.0") {
             inner.on_connection_handler_event(peer, id, HandlerEvent::PeerKind(version.kind));
         }
-        self.add_quota(self.clock.now(), id);
+        self.add_quota(self.clock.now(), id, peer);
         Ok(handler)
     }
 
@@ -161,12 +256,18 @@ impl NetworkBehaviour for InboundQuota {
         mut event: HandlerEvent,
     ) {
         if let HandlerEvent::Message { rpc, .. } = &mut event {
-            let sizes = rpc.messages.iter().map(|message| message.data.len());
-            let mut cost = ControlCost(sizes.map(|size| MESSAGE_COST + size / DATA_DISCOUNT).sum());
-            rpc.control_msgs.iter().for_each(|it| it.hash(&mut cost));
-            if !self.admits(self.clock.now(), id, cost.0) {
-                rpc.messages.clear();
-                rpc.control_msgs.clear();
+            let (now, blocks) = (self.clock.now(), self.topics.blocks.hash());
+            if rpc.messages.iter().any(|message| message.topic == blocks) {
+                self.block_senders.insert(peer);
+            }
+            if self.quotas.contains_key(&id) {
+                rpc.messages
+                    .retain(|it| self.admits_message(now, id, &it.topic, &it.data));
+                let mut cost = ControlCost(0);
+                rpc.control_msgs.iter().for_each(|it| it.hash(&mut cost));
+                if !self.admits(now, id, cost.0) {
+                    rpc.control_msgs.clear();
+                }
             }
         }
         self.inner.on_connection_handler_event(peer, id, event);
@@ -191,24 +292,24 @@ impl NetworkBehaviour for InboundQuota {
 mod tests {
     use quarry_core::primitives::ChainId;
 
-    use super::super::{Heartbeat, Topics, build};
+    use super::super::build;
     use super::*;
     use crate::network::testing::ms;
 
     fn gossip() -> InboundQuota {
         let topics = Topics::new(&ChainId::from_bytes([7; 32]));
-        InboundQuota::new(NoIpTracking(build(&topics, Heartbeat::Normal).unwrap()))
+        InboundQuota::new(NoIpTracking(build(&topics).unwrap()), topics)
     }
 
     /// Covers scenario P11.
     #[test]
     fn flood_over_ever_new_connections_is_bounded_and_leaves_others_their_share() {
         let (mut gossip, id) = (gossip(), ConnectionId::new_unchecked);
-        gossip.add_quota(ms(0), id(0));
+        gossip.add_quota(ms(0), id(0), PeerId::random());
         let mut admitted = 0;
         for tick in 1..=12_000 {
             let (now, attacker) = (ms(tick as u64 * 10), id(tick));
-            gossip.add_quota(now, attacker);
+            gossip.add_quota(now, attacker, PeerId::random());
             let flood = (0..100).filter(|_| gossip.admits(now, attacker, MESSAGE_COST));
             admitted += flood.count() * MESSAGE_COST;
             gossip.lift_quota(attacker);
@@ -233,11 +334,21 @@ mod tests {
             assert_eq!(kind.to_string() == "Gossipsub v1.1", ip == "9.9.9.9");
             assert_eq!(gossip.admits(ms(0), id, 8 << 20), ip != "9.9.9.9");
         }
-        // Two of the peers are public.
-        for id in 3..26 {
-            assert_eq!(gossip.max_relayed_bytes(), MAX_TRANSACTION_MESSAGE);
-            gossip.add_quota(ms(0), ConnectionId::new_unchecked(id));
+    }
+
+    /// Each of 112 students forwards each of 100 payments a second to their server.
+    #[test]
+    fn copies_of_a_message_use_no_quota() {
+        let (mut gossip, id) = (gossip(), ConnectionId::new_unchecked);
+        for student in 0..112 {
+            gossip.add_quota(ms(0), id(student), PeerId::random());
         }
-        assert_eq!(gossip.max_relayed_bytes(), MAX_BATCH_COPIES_BYTES / 25);
+        let topic = gossip.topics.transactions.hash();
+        for now in (0..20_000_u64).step_by(10) {
+            let data = now.to_be_bytes();
+            let is_admitted = |it: &usize| gossip.admits_message(ms(now), id(*it), &topic, &data);
+            assert_eq!((0..112).filter(is_admitted).count(), 1);
+        }
+        assert_eq!(gossip.admitted.len(), 1_000);
     }
 }

@@ -4,13 +4,12 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use libp2p::gossipsub::{
-    Behaviour, ConfigBuilder, IdentTopic, IdentityTransform, MaxCountSubscriptionFilter, Message,
-    MessageAuthenticity, MessageId, PeerScoreParams, PeerScoreThresholds, TopicScoreParams,
-    ValidationMode, WhitelistSubscriptionFilter, score_parameter_decay_with_base,
+    Behaviour, ConfigBuilder, IdentTopic, IdentityTransform, MaxCountSubscriptionFilter,
+    MessageAuthenticity, MessageId, PeerScoreParams, PeerScoreThresholds, TopicHash,
+    TopicScoreParams, ValidationMode, WhitelistSubscriptionFilter, score_parameter_decay_with_base,
 };
 use quarry_core::primitives::{ChainId, sha256};
 
-use super::deliveries::record_delivery;
 use crate::network::NetworkError;
 use crate::wire::limits::{MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK};
 
@@ -19,7 +18,7 @@ pub(crate) type GossipBehaviour =
     Behaviour<IdentityTransform, MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>>;
 
 /// Length of a message ID, in bytes.
-const ID_BYTES: usize = 20;
+pub(super) const ID_BYTES: usize = 20;
 /// Maximum RPC frame size. A message within 8 KiB of the limit permanently breaks the stream,
 /// because gossipsub checks its read buffer instead of the frame. We stay far below: at most 448
 /// KiB for a block and about 128 KiB for a transaction batch.
@@ -46,11 +45,12 @@ pub(crate) const QUEUE_TIME: Duration = Duration::from_secs(20);
 
 /// Heartbeats for which a message stays in the cache that serves IWANT. Validation must finish
 /// within this time, or the message is not forwarded.
-const HISTORY: usize = 12;
-const HEARTBEAT: Duration = Duration::from_millis(700);
-/// The same two for [`Heartbeat::Slow`].
-const SLOW_HISTORY: usize = 4;
-const SLOW_HEARTBEAT: Duration = Duration::from_millis(2_400);
+const HISTORY: usize = 4;
+/// Only a peer that has left our mesh waits for a heartbeat. A shorter one wakes idle nodes more.
+const HEARTBEAT: Duration = Duration::from_millis(2_400);
+/// More than a node has peers, so that it grafts each of them. Any link can be the only path to a
+/// part of the network, and blocks and transactions must take the same paths to stay in order.
+const MESH_SIZE: usize = 1 << 20;
 /// Interval at which scores decay. Each decay wakes two threads, and the scores last for minutes.
 const DECAY_INTERVAL: Duration = Duration::from_secs(6);
 /// Time for a peer to respond to an IWANT. The penalty grows with the square of the number of late
@@ -58,8 +58,6 @@ const DECAY_INTERVAL: Duration = Duration::from_secs(6);
 /// graylist an honest peer for minutes. This value exceeds the message cache lifetime.
 const IWANT_TIMEOUT: Duration = Duration::from_secs(10);
 const _: () = assert!(IWANT_TIMEOUT.as_millis() > HISTORY as u128 * HEARTBEAT.as_millis());
-const _: () =
-    assert!(IWANT_TIMEOUT.as_millis() > SLOW_HISTORY as u128 * SLOW_HEARTBEAT.as_millis());
 
 /// Maximum size of a published batch: the target size plus the transaction that exceeds it. Larger
 /// single transactions propagate only in blocks.
@@ -86,60 +84,41 @@ impl Topics {
     }
 }
 
-/// Selects the interval at which gossipsub maintains its mesh.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Heartbeat {
-    Normal,
-    /// For a node that starts with a list of allowed peers, which are all outside the mesh.
-    Slow,
-}
-
 /// Hashes the topic and the full content. With the block hash as ID, a mutated block with the same
 /// header would suppress the real block as a duplicate.
-fn message_id(message: &Message) -> MessageId {
-    let topic = message.topic.as_str().as_bytes();
-    let mut bytes = Vec::with_capacity(topic.len() + 1 + message.data.len());
-    bytes.extend_from_slice(topic);
-    bytes.push(0);
-    bytes.extend_from_slice(&message.data);
+pub(super) fn message_id(topic: &TopicHash, data: &[u8]) -> MessageId {
+    let bytes = [topic.as_str().as_bytes(), &[0], data].concat();
     MessageId::new(&sha256(&bytes)[..ID_BYTES])
 }
 
 /// Builds the behaviour, subscribed to both topics.
-pub(crate) fn build(
-    topics: &Topics,
-    heartbeat: Heartbeat,
-) -> Result<GossipBehaviour, NetworkError> {
+pub(crate) fn build(topics: &Topics) -> Result<GossipBehaviour, NetworkError> {
     let fail = |reason: String| NetworkError::Setup {
         part: "gossip",
         reason,
-    };
-    let (heartbeat, history) = match heartbeat {
-        Heartbeat::Normal => (HEARTBEAT, HISTORY),
-        Heartbeat::Slow => (SLOW_HEARTBEAT, SLOW_HISTORY),
     };
     let config = ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
         // Forward a message only after we report its validation result.
         .validate_messages()
-        .message_id_fn(message_id)
+        .message_id_fn(|message| message_id(&message.topic, &message.data))
         .max_transmit_size(MAX_FRAME)
         .max_transmit_size_for_topic(MAX_BLOCKS_MESSAGE, topics.blocks.hash())
         .max_transmit_size_for_topic(MAX_TXS_MESSAGE, topics.transactions.hash())
         .max_control_messages_sent(MAX_CONTROL_IDS)
         .max_control_message_size(MAX_CONTROL_BYTES)
         .max_publish_messages(64)
-        .heartbeat_interval(heartbeat)
+        .heartbeat_interval(HEARTBEAT)
         .heartbeat_initial_delay(Duration::from_millis(500))
-        .mesh_n(2)
-        .mesh_n_low(2)
-        // A peer grafts only while its own mesh is too small, so a pruned one may have no other
-        // source. The connection limits bound the mesh instead.
-        .mesh_n_high(usize::MAX)
-        .mesh_outbound_min(1)
-        .history_length(history)
-        // Advertise each message once to all peers outside the mesh, and not to a random few.
-        .history_gossip(1)
+        .mesh_n(MESH_SIZE)
+        .mesh_n_low(MESH_SIZE)
+        .mesh_n_high(MESH_SIZE)
+        .history_length(HISTORY)
+        // A message that is in validation at one heartbeat is advertised at the next.
+        .history_gossip(2)
+        // A request adds at most one copy to a peer's queue (`send_window`).
+        .gossip_retransimission(1)
+        // Advertise to all peers outside the mesh, and not to a random few.
         .gossip_factor(1.0)
         .iwant_followup_time(IWANT_TIMEOUT)
         .duplicate_cache_time(Duration::from_secs(120))
@@ -159,11 +138,7 @@ pub(crate) fn build(
         Behaviour::new_with_subscription_filter(MessageAuthenticity::Anonymous, config, filter)
             .map_err(|error| fail(error.into()))?;
     behaviour
-        .with_peer_score_and_message_delivery_time_callback(
-            score_params(topics),
-            score_thresholds(),
-            Some(record_delivery),
-        )
+        .with_peer_score(score_params(topics), score_thresholds())
         .map_err(fail)?;
     for topic in [&topics.blocks, &topics.transactions] {
         behaviour
@@ -183,7 +158,7 @@ fn score_thresholds() -> PeerScoreThresholds {
     }
 }
 
-/// Scoring removes slow or malicious peers from the mesh.
+/// Scoring removes malicious peers from the mesh.
 fn score_params(topics: &Topics) -> PeerScoreParams {
     PeerScoreParams {
         topics: [
@@ -205,9 +180,8 @@ fn score_params(topics: &Topics) -> PeerScoreParams {
         // With the default of one hour, an attacker cycling through peer IDs would exhaust memory.
         // Our own misbehavior scores outlive the connection instead.
         retain_score: Duration::from_secs(60),
-        slow_peer_weight: -1.0,
-        slow_peer_threshold: 20.0,
-        slow_peer_decay: decay_within(Duration::from_secs(40)),
+        // No other peer could take the place of a slow one, which would only get its blocks later.
+        slow_peer_weight: 0.0,
         ..PeerScoreParams::default()
     }
 }
@@ -241,43 +215,16 @@ fn topic_score(first: f64, first_cap: f64, invalid: f64) -> TopicScoreParams {
 mod tests {
     use super::*;
 
-    fn topics() -> Topics {
-        Topics::new(&ChainId::from_bytes([7; 32]))
-    }
-
-    #[test]
-    fn settings_are_valid_for_both_heartbeats() {
-        for heartbeat in [Heartbeat::Normal, Heartbeat::Slow] {
-            build(&topics(), heartbeat).unwrap();
-        }
-    }
-
-    /// P11: the message ID depends only on topic and content.
+    /// P11: the message ID depends on both the topic and the content.
     ///
     /// Covers scenario P11.
     #[test]
     fn message_id_depends_on_topic_and_content() {
-        let id = |topic: &IdentTopic, data: &[u8], sequence_number| {
-            message_id(&Message {
-                source: None,
-                data: data.to_vec(),
-                sequence_number,
-                topic: topic.hash(),
-            })
-        };
-        let topics = topics();
-        assert_eq!(
-            id(&topics.blocks, b"x", None),
-            id(&topics.blocks, b"x", Some(9))
-        );
-        assert_ne!(
-            id(&topics.blocks, b"x", None),
-            id(&topics.blocks, b"y", None)
-        );
-        assert_ne!(
-            id(&topics.blocks, b"x", None),
-            id(&topics.transactions, b"x", None)
-        );
-        assert_eq!(id(&topics.blocks, b"x", None).0.len(), ID_BYTES);
+        let topics = Topics::new(&ChainId::from_bytes([7; 32]));
+        let (blocks, transactions) = (topics.blocks.hash(), topics.transactions.hash());
+        let id = message_id(&blocks, b"x");
+        assert_ne!(id, message_id(&blocks, b"y"));
+        assert_ne!(id, message_id(&transactions, b"x"));
+        assert_eq!(id.0.len(), ID_BYTES);
     }
 }

@@ -9,12 +9,11 @@ use libp2p::swarm::SwarmEvent;
 use libp2p::{PeerId, Swarm, SwarmBuilder, gossipsub, noise, tcp, yamux};
 use quarry_core::primitives::ChainId;
 
-use super::{GossipBehaviour, Heartbeat, Topics, build};
+use super::{GossipBehaviour, Topics, build};
 use crate::network::testing::listen;
 
 /// Upper bound on every wait, to turn a hang into a failure.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// More peers than fit in the small mesh, so that some receive IHAVE instead of messages.
 const PEERS: usize = 10;
 /// Enough messages that their IDs exceed the default control message limit of 16 KiB.
 const MESSAGES: u32 = 3_000;
@@ -32,7 +31,7 @@ fn swarm() -> Swarm<GossipBehaviour> {
             yamux::Config::default,
         )
         .unwrap()
-        .with_behaviour(|_| build(&topics(), Heartbeat::Normal).unwrap())
+        .with_behaviour(|_| build(&topics()).unwrap())
         .unwrap()
         .build()
 }

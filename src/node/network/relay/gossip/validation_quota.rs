@@ -27,6 +27,10 @@ impl ValidationQuota {
         }
     }
 
+    pub(crate) const fn is_idle(&self) -> bool {
+        self.in_flight == 0
+    }
+
     /// Whether a message from `peer` may be validated now. A peer may use as much capacity as
     /// remains free, so a lone peer gets half, and a flooding peer leaves as much as it uses.
     pub(crate) fn has_capacity(&self, peer: PeerId, size: usize) -> bool {

@@ -60,8 +60,6 @@ pub(crate) struct SyncDriver {
     refresh: Refresh,
     /// Resolves when the latest batch of blocks has been submitted, so that the next can follow.
     blocks_sent: Option<oneshot::Receiver<()>>,
-    /// Blocks that the current sync has downloaded.
-    downloaded: usize,
     hint_sources: HintSources,
     decoder: Decoder,
     /// The latest blocks that were tried in compact form, with our request while it is in flight.
@@ -79,7 +77,6 @@ impl SyncDriver {
             source,
             refresh: Refresh::Idle,
             blocks_sent: None,
-            downloaded: 0,
             hint_sources: HintSources::default(),
             decoder: Decoder::default(),
             compact_attempts: VecDeque::new(),
@@ -123,7 +120,6 @@ impl SyncDriver {
         if std::mem::replace(&mut self.validity_changes, changes) != changes {
             let is_invalid = |hash: &_| reader.header_info(hash).is_some_and(|it| it.is_invalid);
             self.machine.on_validity_changed(is_invalid);
-            ctx.emit(Effect::MempoolOutdated);
             self.refresh_snapshot(ctx);
         }
     }
@@ -250,9 +246,6 @@ impl SyncDriver {
 
     /// Handles the result of a validation task.
     pub(crate) fn on_validated(&mut self, ctx: &mut Context, event: SyncEvent) {
-        if let SyncEvent::BlocksValidated { results, .. } = &event {
-            self.downloaded += results.len();
-        }
         self.handle(ctx, event);
         ctx.emit(Effect::PublishStatus);
     }
@@ -263,10 +256,6 @@ impl SyncDriver {
         let tips = self.machine.candidate_tips();
         if self.source.set_tips(tips) {
             self.refresh_snapshot(ctx);
-        }
-        // Transactions that spend the coins of those blocks could not be accepted meanwhile.
-        if !self.machine.is_syncing() && std::mem::take(&mut self.downloaded) > 1 {
-            ctx.emit(Effect::MempoolOutdated);
         }
     }
 
@@ -386,8 +375,7 @@ impl SyncDriver {
 fn is_near_tip(ctx: &Context, hash: &BlockHash) -> bool {
     let reader = ctx.chain.reader();
     let tip = reader.tip().height;
-    ctx.config.compact_blocks
-        && ctx.mempool.digest() != 0
+    ctx.mempool.digest() != 0
         && reader.best_header().height.saturating_sub(tip) <= MAX_COMPACT_DISTANCE
         && reader.header_info(hash).is_some_and(|it| it.height > tip)
 }

@@ -1,0 +1,264 @@
+//! The fast route: what a node gossips to which peer, and in which order.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::identity::Keypair;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Transaction, Txid};
+use quarry_node::mempool::TxSource;
+use quarry_node::wire::{
+    BlockGossip, CompactBlock, MempoolPage, Request, Response, Status, decode_transaction_batch,
+    encode_transaction_batch,
+};
+use test_support::block::to_us;
+use test_support::node::{Node, OwnCoin, agree, all_hold, holds_within, pay, spec, until};
+
+use crate::fixture::settle;
+use crate::mock_peer::{MockPeer, Responder, Rpc, honest, status};
+
+/// Less than the interval of the status poll, which would hide a failure.
+const BEFORE_THE_POLL: Duration = Duration::from_secs(20);
+
+async fn start(peers: &[&Node]) -> Node {
+    let spec = ChainSpec {
+        target_spacing: 30,
+        ..spec()
+    };
+    Node::start(spec, None, peers).await
+}
+
+fn topic(node: &Node, name: &str) -> String {
+    format!("/quarry/{}/{name}/1", node.spec.chain_id().short())
+}
+
+/// Connects a peer that subscribes to both topics, and leaves it to the node to graft it.
+async fn subscribe(node: &Node, responder: Responder) -> MockPeer {
+    let mesh = || node.network.status().borrow().metrics.mesh_blocks;
+    let before = mesh();
+    let mut peer = MockPeer::connect(node.socket(), &Keypair::generate_ed25519(), responder).await;
+    for name in ["txs", "blocks"] {
+        let subscription = Rpc {
+            control: None,
+            ..Rpc::join(&topic(node, name))
+        };
+        assert!(peer.gossip(&subscription).await);
+    }
+    until("the node grafts the peer", || mesh() > before).await;
+    peer
+}
+
+/// Like [`honest`], for a peer that is not a basic peer.
+fn with_digest(node: &Node) -> Responder {
+    let (chain, serve) = (node.chain.reader().clone(), honest(node.chain.reader()));
+    Arc::new(move |request| match request {
+        Request::Status(_) => Some(Response::Status(Status {
+            mempool_digest: Some(0),
+            ..status(&chain)
+        })),
+        other => serve(other),
+    })
+}
+
+fn batch(node: &Node, transactions: &[Transaction]) -> Rpc {
+    let data = encode_transaction_batch(transactions, 0);
+    Rpc::message(&topic(node, "txs"), data)
+}
+
+/// The gossip that a peer has received, in order: each transaction's ID, and `None` for a block.
+fn received(peer: &MockPeer) -> Vec<Option<Txid>> {
+    let mut all = Vec::new();
+    for message in peer.published() {
+        if message.topic.ends_with("/txs/1") {
+            let batch = decode_transaction_batch(&message.data.unwrap_or_default());
+            all.extend(batch.expect("it is valid").iter().map(|tx| Some(tx.txid())));
+        } else {
+            all.push(None);
+        }
+    }
+    all
+}
+
+fn requests(peer: &MockPeer, is_counted: fn(&Request) -> bool) -> usize {
+    peer.received(|it| it.requests.iter().filter(|it| is_counted(it)).count())
+}
+
+fn chain_from(coin: OwnCoin, length: usize) -> Vec<Transaction> {
+    let child = |parent: &Transaction| Some(pay(OwnCoin::first_of(parent), 1_000));
+    let chain = std::iter::successors(Some(pay(coin, 1_000)), child);
+    chain.take(length).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_link_carries_gossip_however_late_it_opens() {
+    let node = start(&[]).await;
+    let payment = pay(node.mine_coins(0, 1).await[0], 1_000);
+    let mut peers = Vec::new();
+    for _ in 0..16 {
+        peers.push(subscribe(&node, honest(node.chain.reader())).await);
+    }
+    let block = node.next_block(1, vec![to_us(node.subsidy())], Vec::new());
+    let announcement = Rpc::block(&topic(&node, "blocks"), &BlockGossip::Whole(block));
+    let txid = Some(payment.txid());
+    for rpc in [batch(&node, &[payment]), announcement] {
+        assert!(peers[0].gossip(&rpc).await);
+    }
+    let has_both = |peer| [txid, None].iter().all(|it| received(peer).contains(it));
+    until("all other peers have both", || {
+        peers[1..].iter().all(has_both)
+    })
+    .await;
+    node.stop().await;
+}
+
+/// The last payment exceeds the chain limit until the block confirms the others. A wait is bounded,
+/// so a busy machine may break the order in a few rounds.
+#[tokio::test(flavor = "multi_thread")]
+async fn payments_and_blocks_pass_a_node_in_order_and_without_a_request() {
+    const ROUNDS: usize = 12;
+    let (node, miner) = (start(&[]).await, start(&[]).await);
+    let coins = miner.mine_coins(0, ROUNDS).await;
+    let mut source = subscribe(&node, honest(miner.chain.reader())).await;
+    agree("the coins arrive", &[&node, &miner]).await;
+    let observer = subscribe(&node, honest(node.chain.reader())).await;
+    let mut in_order = 0;
+    for (nonce, coin) in (1..).zip(coins) {
+        let chain = chain_from(coin, 26);
+        let (before, after) = chain.split_at(25);
+        let block = miner.mine_payments(1, before.to_vec()).await;
+        let mut compact = CompactBlock {
+            header: block.header,
+            coinbase: block.transactions[0].clone(),
+            nonce,
+            short_ids: Vec::new(),
+        };
+        let key = compact.key();
+        compact.short_ids = before.iter().map(|tx| key.short_id(&tx.txid())).collect();
+        let compact = Rpc::block(&topic(&node, "blocks"), &BlockGossip::Compact(compact));
+        let messages = [batch(&node, before), compact, batch(&node, after)];
+        let rpc = Rpc {
+            publish: messages.into_iter().flat_map(|it| it.publish).collect(),
+            ..Rpc::default()
+        };
+        assert!(source.gossip(&rpc).await);
+        agree("the block arrives", &[&node, &miner]).await;
+        let expected = [Some(chain[24].txid()), None, Some(chain[25].txid())];
+        let is_in_order = async || received(&observer).ends_with(&expected);
+        in_order += usize::from(holds_within(Duration::from_secs(2), is_in_order).await);
+    }
+    assert!(in_order > ROUNDS / 2, "{in_order} of {ROUNDS}");
+    let count = requests(&source, |it| matches!(it, Request::BlockTransactions(_)));
+    assert!(count <= ROUNDS - in_order, "{count} requests");
+    node.stop().await;
+    miner.stop().await;
+}
+
+/// Beyond ten messages in two seconds, payments wait for each other.
+#[tokio::test(flavor = "multi_thread")]
+async fn own_block_follows_the_payments_that_it_confirms() {
+    let node = start(&[]).await;
+    let coins = node.mine_coins(0, 30).await;
+    let observer = subscribe(&node, with_digest(&node)).await;
+    let payments: Vec<_> = coins.iter().map(|coin| pay(*coin, 1_000)).collect();
+    let mut expected = Vec::new();
+    for payment in &payments {
+        let accepted = node.mempool.submit(payment.clone(), TxSource::Local).await;
+        expected.push(Some(accepted.expect("it is valid").txid));
+    }
+    node.mine_payments(1, payments).await;
+    expected.push(None);
+    until("the block comes last", || {
+        received(&observer).ends_with(&expected)
+    })
+    .await;
+    node.stop().await;
+}
+
+/// The node must gossip these itself: a download, the valid part of a batch, and an orphan.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_transaction_returns_to_its_source() {
+    let node = start(&[]).await;
+    let coins = node.mine_coins(0, 3).await;
+    let observer = subscribe(&node, with_digest(&node)).await;
+    let (downloaded, serve) = (Arc::new(pay(coins[0], 1_000)), honest(node.chain.reader()));
+    let serve = Arc::new(move |request: &Request| match request {
+        Request::Mempool(_) => Some(Response::Mempool(MempoolPage {
+            transactions: vec![Arc::clone(&downloaded)],
+            ..MempoolPage::default()
+        })),
+        other => serve(other),
+    });
+    let mut source = subscribe(&node, serve).await;
+    let chain = chain_from(coins[1], 2);
+    for transactions in [&[pay(coins[2], 1_000), chain[1].clone()], &chain[..1]] {
+        assert!(source.gossip(&batch(&node, transactions)).await);
+    }
+    until("the observer has all", || {
+        received(&observer).iter().flatten().count() == 4
+    })
+    .await;
+    settle().await;
+    assert_eq!(received(&source).iter().flatten().count(), 0);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gossiped_tip_is_reported_only_to_a_basic_peer() {
+    let node = start(&[]).await;
+    let full = subscribe(&node, with_digest(&node)).await;
+    let basic = subscribe(&node, honest(node.chain.reader())).await;
+    settle().await;
+    let statuses = |peer| requests(peer, |it| matches!(it, Request::Status(_)));
+    let before = statuses(&full);
+    for salt in 0..6 {
+        let before = statuses(&basic);
+        node.mine(salt, 0).await;
+        until("the tip is reported", || statuses(&basic) > before).await;
+    }
+    until("gossip has all blocks", || received(&full).len() == 6).await;
+    // On a very busy machine, the status that follows the subscription is late, or a poll is due.
+    assert!(statuses(&full) <= before + 2);
+    node.stop().await;
+}
+
+/// Both nodes forward the withholder's announcement, so the miner counts its peer as served.
+#[tokio::test(flavor = "multi_thread")]
+async fn node_finds_the_peer_that_has_a_withheld_block() {
+    let miner = start(&[]).await;
+    let node = start(&[&miner]).await;
+    let coins = miner.mine_coins(0, 400).await;
+    agree("the coins arrive", &[&node, &miner]).await;
+    let mesh = || node.network.status().borrow().metrics.mesh_blocks;
+    until("the mesh forms", || mesh() == 1).await;
+    let mut withholder = subscribe(&node, honest(node.chain.reader())).await;
+    let payments = coins.iter().map(|coin| pay(*coin, 1_000)).collect();
+    let block = miner.next_block(1, vec![to_us(miner.subsidy())], payments);
+    let compact = BlockGossip::announce(&block, Some(1));
+    let announcement = Rpc::block(&topic(&node, "blocks"), &compact);
+    assert!(withholder.gossip(&announcement).await);
+    settle().await;
+    miner.submit(&block).await;
+    assert!(holds_within(BEFORE_THE_POLL, async || node.tip() == miner.tip()).await);
+    node.stop().await;
+    miner.stop().await;
+}
+
+/// With quick blocks, no status shows equal tips either.
+#[tokio::test(flavor = "multi_thread")]
+async fn mempools_converge_between_different_tips() {
+    let first = start(&[]).await;
+    let second = start(&[&first]).await;
+    let coins = first.mine_coins(0, 1).await;
+    agree("the coins arrive", &[&first, &second]).await;
+    second.network.set_active(false).await;
+    until("the link is cut", || first.peers() + second.peers() == 0).await;
+    first.mine(1, 0).await;
+    second.mine(2, 0).await;
+    let submitted = first.mempool.submit(pay(coins[0], 1_000), TxSource::Local);
+    submitted.await.expect("it is valid");
+    second.network.set_active(true).await;
+    all_hold("the payment arrives", 1, &[&second]).await;
+    assert_ne!(first.tip(), second.tip());
+    first.stop().await;
+    second.stop().await;
+}
