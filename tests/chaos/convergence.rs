@@ -7,13 +7,11 @@ use crate::layout::Layout;
 use crate::mempools::{self, Exemptions};
 use crate::observer::{Observer, Snapshot};
 use crate::tips::{self, BlockTree};
-use crate::topology::{Graph, Link, NodeId, Peering};
+use crate::topology::{Link, NodeId, Peering};
 
 /// Time to converge over unshaped links. It must stay below the 30 s of the periodic poll, which
 /// would hide a stall. A much lower value would fail on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(20);
-/// Time per hop in which two nodes fetch the transactions that gossip has missed.
-const MEMPOOL_REPAIR: Duration = Duration::from_secs(60);
 /// One-way trips over each shaped link that connecting and syncing may take.
 const TRIPS: u32 = 20;
 /// How often the same bytes may cross a link: as transactions, in a block, and in a mempool page.
@@ -59,16 +57,11 @@ impl Convergence {
             let transfer = transfer_time(layout, &observer.tree, &snapshot);
             self.links_idle_at = self.links_idle_at.max(since + transfer);
             let chains = links.and_then(|()| tips::check(&observer.tree, &snapshot.chains));
-            let deadline = if chains.is_ok() {
-                mempool_deadline(layout.topology.graph)
-            } else {
-                DEADLINE
-            };
             let result = chains.and_then(|()| self.check_mempools(observer, &snapshot));
             let waited = started.elapsed();
             match result {
                 Ok(()) => return Ok(snapshot),
-                Err(violation) if taken_at > self.links_idle_at + deadline => {
+                Err(violation) if taken_at > self.links_idle_at + DEADLINE => {
                     return Err(format!("after {waited:.1?}, {violation}"));
                 }
                 Err(_) => sleep((waited / 5).clamp(MIN_PAUSE, MAX_PAUSE)),
@@ -88,16 +81,6 @@ impl Convergence {
         )?;
         self.exempt.extend(explained);
         Ok(())
-    }
-}
-
-/// Time for the mempools to converge. In a small network, gossip alone must reach every node.
-fn mempool_deadline(graph: Graph) -> Duration {
-    match graph {
-        Graph::Hub => 2 * MEMPOOL_REPAIR,
-        // The bridge, and up to two hops in each LAN.
-        Graph::TwoLans => 5 * MEMPOOL_REPAIR,
-        _ => DEADLINE,
     }
 }
 

@@ -36,6 +36,8 @@ impl Layout {
             | Step::Payment { .. }
             | Step::Replacement { .. }
             | Step::LargeBlock { .. }
+            | Step::LargePayment { .. }
+            | Step::QuickBlocks { .. }
             | Step::Reorg { .. } => {}
             Step::Invalidate { node, .. } => _ = self.invalidations.insert(*node, number),
             Step::Reconsider { node, .. } => _ = self.invalidations.remove(node),
@@ -58,6 +60,14 @@ impl Layout {
             }
             Step::Start(node) => _ = self.stopped.remove(node),
         }
+    }
+
+    /// Whether every block and payment can reach every node, over unshaped links.
+    pub fn is_intact(&self) -> bool {
+        self.open_links().count() == self.topology.links().count()
+            && self.shapes.is_empty()
+            && self.invalidations.is_empty()
+            && self.clocks.values().all(|clock| *clock == self.clocks[&1])
     }
 
     pub fn is_running(&self, node: NodeId) -> bool {

@@ -1,6 +1,7 @@
-//! A seeded random walk on real node processes: bursts of blocks, payments, large blocks, cuts,
-//! link shapes, invalidations, reorgs, mock times and restarts. It runs on 3 to 8 nodes, and on 12
-//! to 24 ordinary peers behind a hub or in two LANs (`topology`).
+//! A seeded random walk on real node processes: bursts of blocks, small and large payments, large
+//! blocks, quick blocks over links that open late, cuts, link shapes, invalidations, reorgs, mock
+//! times and restarts. It runs on 3 to 8 nodes, and on 12 to 24 ordinary peers behind a hub or in
+//! two LANs (`topology`).
 //!
 //! The seed determines the topology and the steps, but not the timing. After each step, or each
 //! group of racing steps, these invariants must hold:

@@ -9,8 +9,8 @@ use crate::layout::Layout;
 use crate::step::{Pace, Removal, Shape, Step};
 use crate::topology::{Family, Graph, Link, NodeId, Peering, Topology};
 
-/// Coins that are set aside for large blocks, one per transaction. Each is spent once, so large
-/// blocks on different branches never conflict.
+/// Coins that are set aside for large blocks and payments, one per transaction. Each is spent once,
+/// so those on different branches never conflict.
 pub const STOCK_COINS: usize = 1_000;
 /// The payments with which a walk on more than eight nodes starts. Gossip misses a peer only now and
 /// then, and among the random steps, a block often confirms a payment before the next check.
@@ -65,11 +65,13 @@ impl Plan {
     pub fn next_step(&mut self) -> (Step, Pace) {
         // A draw fails if its step is impossible now. Repairs outweigh the disruptions that they
         // end, so that the network is intact much of the time and a burst has far to travel.
-        let draws: [(usize, Draw); 16] = [
+        let draws: [(usize, Draw); 18] = [
             (30, Self::burst),
             (16, Self::payment),
             (16, Self::replacement),
             (3, Self::large_block),
+            (4, Self::large_payment),
+            (8, Self::quick_blocks),
             (6, Self::reorg),
             (4, Self::invalidate),
             (20, Self::reconsider),
@@ -134,7 +136,7 @@ impl Plan {
                     fee_rate,
                 });
             }
-            Step::Burst { .. } => self.unconfirmed.clear(),
+            Step::Burst { .. } | Step::QuickBlocks { .. } => self.unconfirmed.clear(),
             _ => {}
         }
     }
@@ -215,17 +217,42 @@ impl Plan {
 
     fn large_block(&mut self) -> Option<Step> {
         let node = self.miner()?;
-        // From just above the 64 KiB that are announced in full, to 480 KB.
+        // From 72 to 480 KB.
         let size = self.rng.weighted(&[(3, 3..=6), (1, 7..=20)]);
         let transactions = self.rng.within(size);
-        let first_coin = self.next_coin;
-        self.next_coin += transactions;
-        (self.next_coin <= STOCK_COINS).then(|| Step::LargeBlock {
+        Some(Step::LargeBlock {
             node,
-            first_coin,
+            first_coin: self.take_coins(transactions)?,
             transactions,
             is_broadcast: self.rng.one_in(3),
         })
+    }
+
+    fn large_payment(&mut self) -> Option<Step> {
+        Some(Step::LargePayment {
+            node: self.rng.pick(self.idle())?,
+            coin: self.take_coins(1)?,
+        })
+    }
+
+    fn quick_blocks(&mut self) -> Option<Step> {
+        // The step counts the miner's links, so the earlier steps must have been checked.
+        if !self.layout.is_intact() || self.unchecked > 0 {
+            return None;
+        }
+        let miner = self.miner()?;
+        let others = self.layout.running().filter(|node| *node != miner);
+        Some(Step::QuickBlocks {
+            miner,
+            payer: self.rng.pick(others)?,
+            coin: self.take_coins(1)?,
+        })
+    }
+
+    /// Returns the first of `count` unused stock coins.
+    fn take_coins(&mut self, count: usize) -> Option<usize> {
+        self.next_coin += count;
+        (self.next_coin <= STOCK_COINS).then_some(self.next_coin - count)
     }
 
     fn depth(&mut self) -> usize {
@@ -374,7 +401,7 @@ mod tests {
         let seeds = crate::FIRST.1..crate::FIRST.1 + crate::SEEDS.1;
         let all = seeds.flat_map(|seed| steps(seed, crate::STEPS.1 as usize));
         let kinds: BTreeSet<_> = all.map(|step| step.kind()).collect();
-        assert_eq!(kinds.len(), 14, "{kinds:?}");
+        assert_eq!(kinds.len(), 16, "{kinds:?}");
     }
 
     #[test]

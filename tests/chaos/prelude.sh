@@ -130,6 +130,25 @@ large() {
   for ((vout = $2; vout < $2 + $3; vout++)); do split "$1" "$STOCK" "$vout" 700 100 "$MINER_SCRIPT"; done
 }
 
+# pay_large NODE COIN: broadcasts a transaction of 85 KB, which spends an output of STOCK.
+pay_large() { split "$1" "$STOCK" "$2" 2500 30 "$MINER_SCRIPT" | broadcast "$1"; }
+
+# quick_blocks MINER LINKS PAYER COIN: cuts the miner off during a large payment. Once it has LINKS
+# peers again, 200 ms away, one of its blocks must confirm the payment before the periodic poll.
+quick_blocks() {
+  local deadline=$((SECONDS + 100)) is_back=
+  q "$1" rpc setnetworkactive false && q "$1" rpc setlinks '[{"peer": "*", "latency": 200}]' || return
+  pay_large "$3" "$4" && q "$1" rpc generatetoaddress 1 "$MINER" && q "$1" rpc setnetworkactive true || return
+  while q "$1" rpc gettxout "$STOCK" "$4" false | grep -q value; do
+    if [ -z "$is_back" ] && (($(q "$1" rpc getconnectioncount) >= $2)); then
+      is_back=1 deadline=$((SECONDS + 20))
+    fi
+    ((SECONDS < deadline)) || { echo "no block has confirmed the payment" >&2; return 1; }
+    q "$1" rpc generatetoaddress 1 "$MINER" >/dev/null && sleep 0.05 || return
+  done
+  q "$1" rpc setlinks '[]'
+}
+
 # fund NODES COINS: gives each wallet 40 coins, and makes STOCK, a transaction with COINS outputs.
 # It must happen early, because the subsidy halves every 150 blocks.
 fund() {

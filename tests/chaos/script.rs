@@ -32,7 +32,7 @@ pub fn setup(layout: &Layout) -> Vec<String> {
     }
     commands.extend(topology.nodes().flat_map(|node| connect(layout, node)));
     if let Some((low, high)) = topology.bridge() {
-        // A link joins the gossipsub mesh only while an end has few peers, so the bridge comes last.
+        // The bridge opens last, as after an outage.
         let bridge = add_node(high, low, "add");
         commands.retain(|command| *command != bridge);
         commands.extend([low, high].map(|end| format!("await_peers {end} {LAN_PEERS}")));
@@ -81,6 +81,11 @@ pub fn command(layout: &Layout, number: usize, step: &Step) -> String {
             } else {
                 vec![format!("{large} | confirm {node}")]
             }
+        }
+        Step::LargePayment { node, coin } => vec![format!("pay_large {node} {coin}")],
+        Step::QuickBlocks { miner, payer, coin } => {
+            let links = layout.topology.peers(miner).count();
+            vec![format!("quick_blocks {miner} {links} {payer} {coin}")]
         }
         Step::Reorg {
             node,

@@ -46,6 +46,18 @@ pub enum Step {
         /// Whether the transactions go through the mempool first. If not, the peers lack them.
         is_broadcast: bool,
     },
+    /// Broadcasts a transaction of 85 kB, which spends that stock coin.
+    LargePayment {
+        node: NodeId,
+        coin: usize,
+    },
+    /// The miner is away during a large payment. Its links then open again, with a delay, while it
+    /// mines several blocks per round trip. The step fails unless one of them confirms the payment.
+    QuickBlocks {
+        miner: NodeId,
+        payer: NodeId,
+        coin: usize,
+    },
     Reorg {
         node: NodeId,
         depth: usize,
@@ -86,6 +98,8 @@ impl Step {
             Self::Payment { .. } => "payment",
             Self::Replacement { .. } => "replacement",
             Self::LargeBlock { .. } => "large block",
+            Self::LargePayment { .. } => "large payment",
+            Self::QuickBlocks { .. } => "quick blocks",
             Self::Reorg { .. } => "reorg",
             Self::Invalidate { .. } => "invalidate",
             Self::Reconsider { .. } => "reconsider",

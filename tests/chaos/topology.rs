@@ -19,7 +19,7 @@ pub fn link(one: NodeId, other: NodeId) -> Link {
 /// The networks from which a seed draws.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Family {
-    /// 3 to 8 nodes, which all fit into one gossipsub mesh.
+    /// 3 to 8 nodes.
     Small,
     /// A hub whose leaves ban each other, which needs neither root nor a firewall.
     Star,
