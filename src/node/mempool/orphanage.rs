@@ -29,7 +29,7 @@ pub(super) const MAX_ORPHANS: usize = 3_000;
 /// Maximum orphan bytes in total.
 pub(super) const MAX_BYTES: usize = 10_000_000;
 /// Seconds until an orphan expires (Bitcoin Core, `ORPHAN_TX_EXPIRE_TIME`).
-const EXPIRY: u64 = 20 * 60;
+pub(super) const EXPIRY: u64 = 20 * 60;
 /// Maximum orphans revalidated in one batch, so that other work can run in between.
 pub(super) const BATCH_SIZE: usize = 20;
 /// Maximum inputs in one batch, about 20 ms of signature checks. A single larger orphan forms a

@@ -8,7 +8,7 @@ use super::handle::{Accepted, Mode, TxSource};
 use crate::chain::Clock;
 use crate::mempool::entry::{AdmissionKind, Arrival};
 use crate::mempool::error::RejectError;
-use crate::mempool::orphanage::Orphanage;
+use crate::mempool::orphanage::{EXPIRY, Orphanage};
 
 /// Feeds orphans back into validation, one batch at a time.
 #[derive(Default)]
@@ -46,7 +46,8 @@ impl OrphanProcessor {
                 (
                     Err(RejectError::MissingInputs { .. }),
                     Origin::Submitted(TxSource::Peer(peer), _),
-                ) => {
+                ) if now < item.arrival.time.saturating_add(EXPIRY) => {
+                    // An adopted orphan counts as new, so an old download is repeated instead.
                     let tx = std::sync::Arc::clone(&item.tx);
                     self.orphanage.insert(item.txid, tx, peer, now);
                 }
