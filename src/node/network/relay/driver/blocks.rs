@@ -17,6 +17,7 @@ use crate::network::context::{Context, Effect};
 use crate::network::limits::{
     MAX_BLOCK_VALIDATIONS, MIN_SIDE_BLOCK_COST, TINY_BLOCK, side_blocks_quota,
 };
+use crate::network::peers::Peer;
 use crate::network::relay::gossip::{
     Form, Incoming, Orphan, Orphans, RecentBlocks, ValidationQuota,
 };
@@ -78,9 +79,10 @@ impl BlockRelay {
         self.has_orphans() || !self.quota.is_idle()
     }
 
-    fn note_recipients(&mut self, ctx: &Context, hash: BlockHash) {
+    fn note_recipients(&mut self, ctx: &Context, hash: BlockHash, excluded: &[PeerId]) {
         let (gossip, topic) = (&ctx.swarm.behaviour().gossip, ctx.topics.blocks.hash());
-        let mesh = gossip.mesh_peers(&topic).copied().collect();
+        let mesh = gossip.mesh_peers(&topic).copied();
+        let mesh = mesh.filter(|peer| !excluded.contains(peer)).collect();
         self.recipients.truncate(MAX_RECIPIENT_LISTS - 1);
         self.recipients.push_front((hash, mesh));
     }
@@ -176,7 +178,7 @@ impl BlockRelay {
         match outcome {
             AnnouncementResult::NewBlock { hash, content, .. } => {
                 if is_relayed {
-                    self.note_recipients(ctx, hash);
+                    self.note_recipients(ctx, hash, &[]);
                 }
                 self.on_new_block(ctx, source, content, is_first);
             }
@@ -348,15 +350,15 @@ impl BlockRelay {
     }
 
     fn publish(&mut self, ctx: &mut Context, message: &BlockGossip) {
-        let (hash, topic) = (message.header().hash(), ctx.topics.blocks.hash());
+        let hash = message.header().hash();
         self.recent_blocks.note(hash, Form::of(message));
-        match ctx
-            .swarm
-            .behaviour_mut()
-            .gossip
-            .publish(topic, message.encode())
-        {
-            Ok(_) => self.note_recipients(ctx, hash),
+        // We have downloaded the block from one of these.
+        let has_it = |peer: &Peer| peer.best().is_some_and(|best| best.best_hash == hash);
+        let holders = ctx.peers.iter().filter(|(_, peer)| has_it(peer));
+        let holders: Vec<_> = holders.map(|(id, _)| *id).collect();
+        let gossip = &mut ctx.swarm.behaviour_mut().gossip;
+        match gossip.publish_block(message.encode(), &holders) {
+            Ok(_) => self.note_recipients(ctx, hash, &holders),
             // After these errors, peers learn of the block from our status.
             Err(
                 PublishError::NoPeersSubscribedToTopic

@@ -77,6 +77,17 @@ impl InboundQuota {
         self.quotas.remove(&connection);
     }
 
+    /// Publishes a block announcement to all peers but the `excluded` ones.
+    pub(crate) fn publish_block(
+        &mut self,
+        data: Vec<u8>,
+        excluded: &[PeerId],
+    ) -> Result<MessageId, PublishError> {
+        let topic = self.topics.blocks.hash();
+        let publish = |gossip: &mut GossipBehaviour| gossip.publish(topic, data);
+        with_score(&mut self.inner, excluded, f64::NEG_INFINITY, publish)
+    }
+
     /// Publishes a batch of transactions to all peers but the `excluded` ones.
     pub(crate) fn publish_batch(
         &mut self,
