@@ -70,7 +70,7 @@ impl Plan {
             (16, Self::payment),
             (16, Self::replacement),
             (3, Self::large_block),
-            (4, Self::large_payment),
+            (5, Self::large_payment),
             (8, Self::quick_blocks),
             (6, Self::reorg),
             (4, Self::invalidate),

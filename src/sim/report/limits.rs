@@ -11,7 +11,7 @@ use crate::scenario::Scenario;
 use crate::scenario::observations::Observations;
 
 /// A real node relays a larger block in compact form.
-const MAX_WHOLE_BLOCK: usize = 64 << 10;
+const MAX_WHOLE_BLOCK: usize = 1 << 10;
 
 pub(super) const SHARED_SEEDS: &str =
     "The points of the sweep share their seeds, so they tend to err in the same direction.";
