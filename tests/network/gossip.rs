@@ -11,7 +11,7 @@ use quarry_node::wire::{
     BlockGossip, CompactBlock, MempoolPage, Request, Response, Status, decode_transaction_batch,
     encode_transaction_batch,
 };
-use test_support::block::to_us;
+use test_support::block::{signed, to_us};
 use test_support::node::{Node, OwnCoin, agree, all_hold, holds_within, pay, spec, until};
 
 use crate::fixture::settle;
@@ -218,6 +218,25 @@ async fn gossiped_tip_is_reported_only_to_a_basic_peer() {
     until("gossip has all blocks", || received(&full).len() == 6).await;
     // On a very busy machine, the status that follows the subscription is late, or a poll is due.
     assert!(statuses(&full) <= before + 2);
+    node.stop().await;
+}
+
+/// On a slow link, the announcement would wait for the transactions.
+#[tokio::test(flavor = "multi_thread")]
+async fn tip_behind_many_transactions_is_also_reported() {
+    let node = start(&[]).await;
+    let coins = node.mine_coins(0, 4).await;
+    let peer = subscribe(&node, with_digest(&node)).await;
+    settle().await;
+    for coin in coins {
+        let large = signed(coin.outpoint, vec![to_us(coin.value / 2_500 - 100); 2_500]);
+        let accepted = node.mempool.submit(large, TxSource::Local).await;
+        accepted.expect("it is valid");
+    }
+    let tip = node.mine(1, 0).await.hash();
+    let has_tip = |it: &Request| matches!(it, Request::Status(status) if status.best_hash == tip);
+    let is_reported = async || peer.received(|it| it.requests.iter().any(has_tip));
+    assert!(holds_within(BEFORE_THE_POLL, is_reported).await);
     node.stop().await;
 }
 

@@ -28,6 +28,8 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Time for the mempool to take back the transactions of disconnected blocks.
 const REORG_DELAY: Duration = Duration::from_secs(1);
+/// Time for an announcement to pass the transactions before it, after which a status overtakes them.
+const BACKLOG_DELAY: Duration = Duration::from_secs(2);
 /// How long we lack an announced block before we look for other peers that have it.
 const SEARCH_DELAY: Duration = Duration::from_secs(1);
 /// A peer that is at most so many blocks behind can connect the tip that we gossip to it.
@@ -112,9 +114,14 @@ impl StatusExchange {
 
 /// Makes a status due to every peer but the `recipients` of our gossip of the new `tip`. A basic
 /// peer may ignore gossip. The others have the block, or will send a status that corrects us.
+/// Only behind many transactions do they get a status too, which has a stream of its own.
 pub(crate) fn report_tip(ctx: &mut Context, tip: Option<PeerStatus>, recipients: &[PeerId]) {
     let now = ctx.now();
+    let may_have_backlog = ctx.swarm.behaviour().gossip.may_have_backlog();
     for (id, peer) in ctx.peers.iter_mut() {
+        if may_have_backlog {
+            peer.schedule_status(now + BACKLOG_DELAY);
+        }
         if peer.is_basic || !recipients.contains(id) {
             peer.schedule_status(now);
         } else if let Some((best, tip)) = peer.best().zip(tip)

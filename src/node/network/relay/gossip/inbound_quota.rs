@@ -42,6 +42,11 @@ const DATA_DISCOUNT: usize = 16;
 const ITEM_COST: usize = 64;
 /// How long further copies of a message are free. Every peer forwards one within moments.
 const COPY_TIME: Duration = Duration::from_secs(10);
+/// The rate of a slow link, 256 kbit/s. Gossipsub does not reveal what a real one has yet to send.
+const SLOW_BYTES_PER_SECOND: f64 = 32e3;
+/// A backlog is noticeable from the first duration. Beyond the second, a poll overtakes it anyway.
+const MIN_BACKLOG: Duration = Duration::from_secs(1);
+const MAX_BACKLOG: Duration = Duration::from_secs(30);
 
 pub(crate) struct InboundQuota {
     inner: NoIpTracking,
@@ -51,6 +56,8 @@ pub(crate) struct InboundQuota {
     /// The messages that these peers have paid for, oldest first. The peers choose the keys.
     admitted: LinkedHashMap<MessageId, Duration, RandomState>,
     window: SendWindow,
+    /// When a slow link would have sent all our transactions.
+    drained_at: Duration,
     upgrade: Option<Upgrade>,
     /// All peers that have delivered block gossip. Gossipsub reports only the first for a message.
     pub(crate) block_senders: HashSet<PeerId>,
@@ -66,6 +73,7 @@ impl InboundQuota {
             shared: shared_gossip_state_quota(),
             admitted: LinkedHashMap::default(),
             window: SendWindow::default(),
+            drained_at: Duration::ZERO,
             upgrade: None,
             block_senders: HashSet::new(),
             clock: Clock::start(),
@@ -103,8 +111,16 @@ impl InboundQuota {
 
     /// Records that a batch of transactions has entered the send queues.
     pub(crate) fn on_batch_sent(&mut self, id: &MessageId, bytes: usize) {
+        let now = self.clock.now();
+        let time = Duration::from_secs_f64(bytes as f64 / SLOW_BYTES_PER_SECOND);
+        self.drained_at = (self.drained_at.max(now) + time).min(now + MAX_BACKLOG);
         self.window.push(id, bytes);
         self.withdraw_excess();
+    }
+
+    /// Returns true if an announcement would wait behind transactions on a slow link.
+    pub(crate) fn may_have_backlog(&self) -> bool {
+        self.drained_at > self.clock.now() + MIN_BACKLOG
     }
 
     /// Removes the batches that have left the [`SendWindow`] from the queues and the cache.
