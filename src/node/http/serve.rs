@@ -5,7 +5,9 @@
 //! tasks. The cancellation token stops all of them, and the caller joins the returned handle.
 
 use std::convert::Infallible;
-use std::io::Write;
+use std::future::pending;
+use std::io::{self, Write};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,13 +43,13 @@ const BROWSER_HEADER_BYTES: usize = 64 << 10;
 const HEADER_COUNT: usize = 64;
 /// Timeout for reading request headers, which is also the keep-alive timeout. Clients that reuse
 /// connections rely on it matching Bitcoin Core's `DEFAULT_HTTP_SERVER_TIMEOUT`.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// A connection is closed if the client reads none of a pending response for this long.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that in-flight requests get to finish at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 /// Delay after a failed accept (usually "too many open files"), so that the loop does not spin.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Response sent, best effort, to a connection over the limit.
 const BUSY: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: 21\r\n\
@@ -71,6 +73,7 @@ pub fn serve(
     limits: Limits,
     cancel: CancellationToken,
 ) -> JoinHandle<()> {
+    let listener = Listener::new(listener);
     tokio::spawn(accept(name, listener, app, limits, HEADER_BYTES, cancel))
 }
 
@@ -85,7 +88,7 @@ pub fn serve_browsers(
     let app = app.layer(from_fn(compress));
     tokio::spawn(accept(
         name,
-        listener,
+        Listener::new(listener),
         app,
         limits,
         BROWSER_HEADER_BYTES,
@@ -93,9 +96,39 @@ pub fn serve_browsers(
     ))
 }
 
+/// A server's socket. One on 127.0.0.1 is joined by one on ::1, to which `localhost` may resolve.
+struct Listener(TcpListener, Option<TcpListener>);
+
+impl Listener {
+    fn new(given: TcpListener) -> Self {
+        let bind = |port| {
+            let socket = std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, port))?;
+            socket.set_nonblocking(true)?;
+            TcpListener::from_std(socket)
+        };
+        let address = given.local_addr().ok();
+        let loopback = address.filter(|address| address.ip() == Ipv4Addr::LOCALHOST);
+        // A machine need not have IPv6.
+        Self(given, loopback.and_then(|it| bind(it.port()).ok()))
+    }
+
+    async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        let ipv6 = async {
+            match &self.1 {
+                Some(listener) => listener.accept().await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            accepted = self.0.accept() => accepted,
+            accepted = ipv6 => accepted,
+        }
+    }
+}
+
 async fn accept(
     name: &'static str,
-    listener: TcpListener,
+    listener: Listener,
     app: Router,
     limits: Limits,
     header_bytes: usize,
@@ -272,5 +305,20 @@ mod tests {
         assert_eq!(response.status, 503);
         assert_eq!(response.body, "too many connections\n");
         cancel.cancel();
+    }
+
+    #[tokio::test]
+    async fn server_on_the_ipv4_loopback_also_accepts_on_that_of_ipv6() {
+        let has_ipv6 = TcpListener::bind("[::1]:0").await.is_ok();
+        let listener = Listener::new(TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let port = listener.0.local_addr().unwrap().port();
+        let client = tokio::net::TcpStream::connect((Ipv6Addr::LOCALHOST, port)).await;
+        assert_eq!(client.is_ok(), has_ipv6);
+        if let Ok(client) = client {
+            assert_eq!(
+                listener.accept().await.unwrap().1,
+                client.local_addr().unwrap()
+            );
+        }
     }
 }
