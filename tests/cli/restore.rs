@@ -75,6 +75,34 @@ fn no_other_program_can_take_a_p2p_port_during_a_restore() {
 }
 
 #[test]
+fn restore_that_a_peer_would_undo_is_rejected_and_its_advice_works() {
+    let (first, second) = (with_snapshot(&[]), Regtest::new());
+    let file = node_file(&first);
+    second.detach(&["--peer", file["p2p"][0].as_str().expect("a multiaddr")]);
+    let synced = |height: u32| second.rpc("getblockcount") == height;
+    wait_until("the peer has synced", || synced(101));
+    second.run(&["snapshot", "save", "base"]).ok();
+    first.run(&["mine", "2"]).ok();
+    wait_until("the peer has the later blocks", || synced(103));
+    let restore = |node: &Regtest| node.run(&["snapshot", "restore", "base"]);
+    restore(&first).fails(1, &["peers would undo", "setnetworkactive false"]);
+
+    let nodes = [&first, &second];
+    for node in nodes {
+        node.run(&["rpc", "setnetworkactive", "false"]).ok();
+    }
+    for node in nodes {
+        restore(node).ok();
+    }
+    first.run(&["mine", "1"]).ok();
+    let tip = || first.run(&["rpc", "getbestblockhash"]).ok();
+    wait_until("they meet again", || {
+        second.run(&["rpc", "getbestblockhash"]).ok() == tip()
+    });
+    assert!(synced(102));
+}
+
+#[test]
 fn long_poll_returns_and_a_stalled_request_does_not_prevent_the_restore() {
     let datadir = with_snapshot(&[]);
     datadir.run(&["mine", "1"]).ok();

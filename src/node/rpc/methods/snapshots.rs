@@ -48,7 +48,7 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "restoresnapshot",
         params: &[NAME, CLOCK, FORGET_IDS],
-        description: "Quarry: returns the chain, the mempool and the wallets' transactions to a snapshot. Wallets keep all their keys, and their payment IDs. Requests in flight finish first, connections stay open, and later requests wait for the restored state. It must be the last request of a batch.",
+        description: "Quarry: returns the chain, the mempool and the wallets' transactions to a snapshot. Wallets keep all their keys, and their payment IDs. Requests in flight finish first, connections stay open, and later requests wait for the restored state. It must be the last request of a batch. It fails if it would change the chain while peers are connected.",
         result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n, \"mocktime\"?: n, \"warnings\"?: [\"str\", ...] (how the clock, the IDs or the wallets differ from the saved ones)} (object)",
         run: restoresnapshot,
     },
@@ -94,6 +94,7 @@ fn listsnapshots(call: &Call<'_>) -> RpcResult {
 fn restoresnapshot(call: &Call<'_>) -> RpcResult {
     let (name, snapshots) = (trim(call.args.required_text("name")?), snapshots(call));
     let lock = snapshots.lock().map_err(failure)?;
+    check_peers(call, &snapshots, name)?;
     let (clock, restored_time) = if call.args.boolean("clock").unwrap_or(false) {
         let saved = snapshots.mock_time(name).map_err(failure)?;
         (ClockChange::Set(saved), saved)
@@ -114,6 +115,24 @@ fn restoresnapshot(call: &Call<'_>) -> RpcResult {
         call.context.stop.cancel();
     }
     Ok(json!(snapshot))
+}
+
+/// Fails if peers have the blocks that the restore would remove, because they would send them back.
+fn check_peers(call: &Call<'_>, snapshots: &Snapshots, name: &str) -> Result<(), RpcError> {
+    let network = call.context.network.as_ref();
+    if network.is_none_or(|network| network.status().borrow().peers == 0) {
+        return Ok(());
+    }
+    let tip = call.context.reader().tip().hash;
+    let saved = snapshots.list().map_err(failure)?;
+    if saved.iter().any(|it| it.name == name && it.hash != tip) {
+        return Err(RpcError::new(
+            code::MISC_ERROR,
+            "this node's peers would undo the restore: call `setnetworkactive false` on every \
+             node, and then restore each of them",
+        ));
+    }
+    Ok(())
 }
 
 /// Returns the node's mock time, or 0 for the system clock.
