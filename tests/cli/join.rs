@@ -197,3 +197,47 @@ fn only_local_clients_read_in_ready_which_peer_is_missing() {
     wait_until("the peer is named", || ready("").contains(&peer));
     assert!(ready("Via: proxy\r\n").ends_with("not ready: no peers are connected\n"));
 }
+
+#[test]
+fn guest_of_a_paced_network_mines_only_if_its_user_asks() {
+    let mines = |datadir: &DataDir, flags: &[&str]| {
+        let _node = datadir.up(flags);
+        !datadir.json(&["rpc", "getminingstatus"])["address"].is_null()
+    };
+    let (host, guest, next) = (DataDir::new(), DataDir::new(), DataDir::new());
+    let (paced, invitation) = up(&host, &["--hash-rate", "0"]);
+    let address = guest.new_address();
+    assert!(!mines(&guest, &["--join", &invitation]));
+    assert!(!mines(&guest, &["--join", &invitation]));
+    assert!(!mines(&guest, &["--mining-address", &address]));
+    for flag in ["--hash-rate=1", "--threads=1", "--no-mine=false"] {
+        assert!(mines(&guest, &[flag]), "{flag}");
+    }
+    assert!(!mines(&guest, &[]));
+
+    // A guest passes the rule on, and a node without a pace ends it.
+    let (inviter, invitation) = up(&guest, &[]);
+    assert!(!mines(&next, &["--join", &invitation]));
+    drop((paced, inviter));
+    let (_unpaced, invitation) = up(&host, &[]);
+    assert!(mines(&next, &["--join", &invitation]));
+}
+
+#[test]
+fn key_in_the_data_directory_moves_with_it() {
+    let (old, new) = (DataDir::new(), DataDir::new());
+    let key = old.run(&["network-key", "new"]).ok();
+    // Release 0.7.0 remembered the absolute path.
+    fs::create_dir(old.file("dev")).unwrap();
+    fs::write(
+        old.file("dev/joined.toml"),
+        format!("network-key-file = {key:?}"),
+    )
+    .unwrap();
+    drop(up(&old, &[]));
+    for name in ["dev", "network.key"] {
+        fs::rename(old.file(name), new.file(name)).unwrap();
+    }
+    let (_node, invitation) = up(&new, &[]);
+    failed_join(&old, &invitation, &[]).fails(1, &["key"]);
+}

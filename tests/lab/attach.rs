@@ -200,6 +200,10 @@ fn nodes_join_late_and_return_to_their_places_and_get_their_settings_back() {
         wait_for(&lab, "up", json!([true, true, false]));
         lab.run("wait --nodes 3 --timeout 1ms")
             .fails(1, &["node 3 is not running"]);
+        wait_until("the others have taken over its half", || {
+            (hosts[0].hash_rate() + hosts[1].hash_rate() - 2.0 * rate).abs() < 1e-6
+        });
+        wait_for(&lab, "hash_share", json!([0.4, 0.6, 0.0]));
         if !keeps_its_key {
             fs::remove_file(hosts[2].datadir.file("lab/node.key")).unwrap();
         }

@@ -54,6 +54,8 @@ fn show(context: &Context) -> CliResult {
         spec.genesis_block().hash(),
         hex::encode(spec.magic()),
     );
+    // At this rate, the difficulty stays that of the genesis block.
+    let rate = spec.initial_work() / f64::from(spec.target_spacing);
     context.out.show(
         || {
             json!({
@@ -61,6 +63,7 @@ fn show(context: &Context) -> CliResult {
                 "chain_id": id.to_string(),
                 "genesis": genesis,
                 "magic": magic,
+                "hash_rate": rate,
                 "spec": spec.to_toml(),
             })
         },

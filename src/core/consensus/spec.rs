@@ -212,6 +212,12 @@ impl ChainSpec {
         }
     }
 
+    /// Returns the expected number of hashes for a block with the difficulty of the genesis block.
+    pub fn initial_work(&self) -> f64 {
+        let target = self.genesis.bits.to_target();
+        target.map_or(0.0, |target| target.work().to_f64())
+    }
+
     /// The proof-of-work limit as a full target.
     ///
     /// # Panics

@@ -75,7 +75,7 @@ enum RetargetTable {
 struct GenesisTable {
     time: u32,
     bits: String,
-    nonce: u32,
+    nonce: Option<u32>,
     message: String,
     payout: String,
 }
@@ -92,20 +92,37 @@ fn coins<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error>
     }
 }
 
+/// The last nonce that is tried for a spec without one: 32 times the mean for the lab's chain. Every
+/// command repeats the search, so it must be short.
+const MAX_FOUND_NONCE: u32 = 1 << 21;
+
 impl ChainSpec {
     /// Parses a chain spec from TOML and validates every field.
     ///
     /// # Errors
     /// [`SpecError`], which names the field and the allowed values.
     pub fn from_toml(text: &str) -> Result<Self, SpecError> {
+        Self::parse(text, 0)
+    }
+
+    /// Like [`Self::from_toml`], but a genesis block without a nonce gets the lowest valid one. The
+    /// search takes time, so this is not for the text of a peer.
+    ///
+    /// # Errors
+    /// As for [`Self::from_toml`].
+    pub fn from_own_toml(text: &str) -> Result<Self, SpecError> {
+        Self::parse(text, MAX_FOUND_NONCE)
+    }
+
+    fn parse(text: &str, max_nonce: u32) -> Result<Self, SpecError> {
         let file: SpecFile = toml::from_str(text).map_err(|error| {
             SpecError::Syntax(format!("TOML error: {}", input::toml_error(text, &error)))
         })?;
-        let spec = Self {
+        let mut spec = Self {
             genesis: GenesisSpec {
                 time: file.genesis.time,
                 bits: compact("genesis.bits", &file.genesis.bits)?,
-                nonce: file.genesis.nonce,
+                nonce: file.genesis.nonce.unwrap_or(0),
                 message: file.genesis.message,
                 payout: payout(&file.genesis.payout, file.address_version)?,
             },
@@ -138,9 +155,14 @@ impl ChainSpec {
             coin_type: file.coin_type,
         };
         spec.check_parameters()?;
-        if !target("genesis.bits", spec.genesis.bits)?.is_met_by(&spec.genesis_block().hash()) {
-            return Err(SpecError::GenesisWork);
-        }
+        let target = target("genesis.bits", spec.genesis.bits)?;
+        let mut header = spec.genesis_block().header;
+        let mut nonces = file.genesis.nonce.map_or(0..=max_nonce, |it| it..=it);
+        let is_valid = |nonce: &u32| {
+            header.nonce = *nonce;
+            target.is_met_by(&header.hash())
+        };
+        spec.genesis.nonce = nonces.find(is_valid).ok_or(SpecError::GenesisWork)?;
         Ok(spec)
     }
 
@@ -177,7 +199,7 @@ impl ChainSpec {
             genesis: GenesisTable {
                 time: self.genesis.time,
                 bits: self.genesis.bits.to_string(),
-                nonce: self.genesis.nonce,
+                nonce: Some(self.genesis.nonce),
                 message: self.genesis.message.clone(),
                 payout: match &self.genesis.payout {
                     GenesisPayout::KeyHash(hash) => {
@@ -373,5 +395,18 @@ mod tests {
             let text = dev.to_toml().replace("\"50\"", number);
             assert_eq!(ChainSpec::from_toml(&text).as_ref(), Ok(&dev));
         }
+    }
+
+    #[test]
+    fn only_an_own_spec_may_leave_out_the_nonce() {
+        let text = ChainSpec::regtest()
+            .to_toml()
+            .replace("207fffff", "1f00ffff");
+        let text = text.replace("nonce = 2\n", "");
+        let found = ChainSpec::from_own_toml(&text).unwrap();
+        assert_eq!(ChainSpec::from_toml(&found.to_toml()).unwrap(), found);
+        assert!(ChainSpec::from_toml(&text).is_err());
+        let wrong = text.replace("[genesis]", "[genesis]\nnonce = 2");
+        assert!(ChainSpec::from_own_toml(&wrong).is_err());
     }
 }

@@ -29,7 +29,12 @@ fn is_open(cluster: &Cluster, desired: &DesiredState) -> bool {
 
 /// Sends each running node the controls that differ from those it has. `hash_rate` is the total of
 /// all nodes at the start. Returns the errors: a node that fails does not keep the others from following.
-pub(super) fn follow(cluster: &Cluster, desired: &DesiredState, hash_rate: f64) -> Vec<LabError> {
+pub(super) fn follow(
+    cluster: &Cluster,
+    desired: &DesiredState,
+    shares: &[f64],
+    hash_rate: f64,
+) -> Vec<LabError> {
     let (clients, is_open) = (cluster.clients(), is_open(cluster, desired));
     let running: BTreeMap<_, _> = clients
         .iter()
@@ -73,10 +78,7 @@ pub(super) fn follow(cluster: &Cluster, desired: &DesiredState, hash_rate: f64) 
             let others = others.filter(|id| keeps_others && !numbers.contains_key(id));
             linked.chain(others).collect::<Vec<_>>()
         });
-        let share = desired
-            .shares
-            .get(client.number - 1)
-            .filter(|_| desired.mining);
+        let share = shares.get(client.number - 1).filter(|_| desired.mining);
         let rate = json!([share.map_or(0.0, |share| share * hash_rate * desired.hash_rate)]);
         let controls = [
             ("setlinks", json!([links, cluster.config.seed])),

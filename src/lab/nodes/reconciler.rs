@@ -11,7 +11,7 @@ use quarry_node::rpc::results::{GetBlockchainInfo, GetMiningInfo};
 use quarry_sim::error::LabError;
 use quarry_sim::model::chain::Retargeting;
 use quarry_sim::model::desired::DesiredState;
-use quarry_sim::model::event::Event;
+use quarry_sim::model::event::{Event, NodeState};
 use serde_json::json;
 
 use super::attach::scenario_lock::AttachedLabLocks;
@@ -118,13 +118,42 @@ impl Reconciler {
         if locks.is_some_and(AttachedLabLocks::has_scenario_run) {
             self.forget_controls();
         }
-        let errors = controls::follow(cluster, &desired, self.hash_rate());
+        let shares = self.shares_in_effect(&desired);
+        let errors = controls::follow(cluster, &desired, &shares, self.hash_rate());
         // A node that has gone gets its controls when it returns.
         errors
             .into_iter()
             .map(|error| cluster.explain_rpc_error(error))
             .find(|error| !matches!(error, LabError::NodeDown(_) | LabError::NodeUnresponsive(_)))
             .map_or(Ok(result), Err)
+    }
+
+    /// Returns the shares that the nodes mine with, and logs a change. An attached lab cannot tell a
+    /// failed node from a removed one, so the others take over its share until it returns.
+    fn shares_in_effect(&self, desired: &DesiredState) -> Vec<f64> {
+        let (cluster, mut shares) = (&self.cluster, desired.shares.clone());
+        if !cluster.is_attached || cluster.has_scenario {
+            return shares;
+        }
+        let logged = cluster.log.observed(|observed| {
+            for (share, node) in shares.iter_mut().zip(&observed.nodes) {
+                if matches!(node.state, NodeState::Stopped | NodeState::Failed) {
+                    *share = 0.0;
+                }
+            }
+            observed.shares.clone()
+        });
+        let left: f64 = shares.iter().sum();
+        if left > 0.0 && shares != desired.shares {
+            shares.iter_mut().for_each(|share| *share /= left);
+        } else {
+            shares.clone_from(&desired.shares);
+        }
+        if shares != logged {
+            let (shares, mining) = (shares.clone(), desired.mining);
+            cluster.log.push(Event::Shares { shares, mining });
+        }
+        shares
     }
 
     /// Sends the running nodes the controls that they lack.
@@ -153,10 +182,14 @@ impl Reconciler {
             let chain: GetBlockchainInfo = first.get("getblockchaininfo", json!([]))?;
             chain.difficulty
         };
-        let work = difficulty * HASHES_PER_DIFFICULTY;
+        let mut work = difficulty * HASHES_PER_DIFFICULTY;
         if cluster.config.chain.retarget != Retarget::Fixed {
             let work = work as u64;
             cluster.log.push(Event::Difficulty { work });
+        }
+        // Whatever has raised the difficulty of a paced network, such as a guest, must not last.
+        if first.attached.as_ref().is_some_and(|node| node.is_paced()) {
+            work = cluster.config.chain.initial_work();
         }
         let interval = cluster.config.interval();
         let rate = interval.map_or(0.0, |interval| work / interval.as_secs_f64());

@@ -10,7 +10,7 @@ use super::condition::Condition;
 use super::controls::Controls;
 use super::limits::MAX_INBOUND;
 
-/// What the node's conditions need to know about its installation.
+/// What the node's conditions and its guests need to know about its installation.
 #[derive(Debug, Clone, Default)]
 pub struct Installation {
     /// The flags that select this node on the command line, each after a space.
@@ -21,6 +21,8 @@ pub struct Installation {
     pub directories: Vec<PathBuf>,
     /// A setting from an earlier start that can explain a lack of peers.
     pub remembered: Option<Condition>,
+    /// Whether the node was started with a hash rate, or has joined such a node.
+    pub is_paced: bool,
 }
 
 /// Settings of [`start`](super::start).
@@ -43,7 +45,7 @@ pub struct Config {
     pub external: Vec<String>,
     /// Make the router forward the listen port, with UPnP.
     pub upnp: bool,
-    /// What the node's conditions need to know about its installation.
+    /// What the node's conditions and its guests need to know about its installation.
     pub installation: Installation,
     /// Manual peers (`--peer`): always connected, and exempt from limits and bans. Each is
     /// `host:port`, `/ip4/…/tcp/…[/p2p/…]`, `/ip4/…/udp/…/quic-v1[/p2p/…]` or

@@ -64,6 +64,7 @@ pub use info::PeerInfo;
 pub(crate) use info::{
     AddedPeer, BanInfo, Counters, Diagnosis, KnownPeer, NetworkMetrics, NetworkStatus,
 };
+pub use req_resp::info::Info;
 pub use sync::progress::{SyncProgress, SyncStage};
 
 pub(crate) use discovery::driver::peers_file::check_peers_file;

@@ -1,7 +1,8 @@
 //! `up --join`: fetches an invitation's chain spec, and remembers the network and the peer.
 //!
-//! The network becomes the default through `network.toml`. The peer and the network key go to a
-//! configuration file in the network's directory. Nothing is written until every check has passed.
+//! The network becomes the default through `network.toml`. The peer, the network key and whether
+//! to mine go to a configuration file in the network's directory. Nothing is written until every
+//! check has passed.
 
 use std::path::{self, Path, PathBuf};
 
@@ -10,7 +11,8 @@ use quarry_core::os::files::{Readers, write_atomic};
 use quarry_core::os::interfaces::is_in_docker_network;
 use quarry_core::os::pod::is_pod;
 use quarry_node::network::{
-    Condition, FetchError, Invitation, check_network_key, fetch_spec, fetch_spec_on_lan,
+    Condition, FetchError, Installation, Invitation, check_network_key, fetch_spec,
+    fetch_spec_on_lan,
 };
 use quarry_node::node::{DataDir, NetworkDir, NodeSettings, shell_word};
 
@@ -40,9 +42,9 @@ pub(in crate::cli::commands) fn join(
     let is_regtest = invitation.chain_id == ChainSpec::regtest().chain_id();
     let drops_key = key.is_none() && before.network_key_file.is_some();
     let may_use_lan = !context.settings.no_mdns.unwrap_or(is_regtest) && !drops_key;
-    let spec = match known {
+    let (spec, is_paced) = match known {
         // A service that always passes the flag must also start while that node is down.
-        Some(spec) if is_repeated => spec,
+        Some(spec) if is_repeated => (spec, before.no_mine == Some(true)),
         known => fetch(context, invitation, key.as_deref(), known, may_use_lan)?,
     };
     if drops_key {
@@ -55,20 +57,32 @@ pub(in crate::cli::commands) fn join(
             default_network::describe(context, &spec)
         ));
     }
-    remember(
-        &datadir.network(&spec),
-        &[invitation.address()],
-        key.as_deref(),
-    )?;
+    if is_paced && context.settings.no_mine.is_none() && !asks_to_mine(&context.settings) {
+        context.out.note(
+            "note: this network is paced, so the node does not mine; to mine, add --hash-rate RATE",
+        );
+    }
+    let joined = NodeSettings {
+        peer: Some(vec![invitation.address()]),
+        network_key_file: key,
+        no_mine: is_paced.then_some(true),
+        ..NodeSettings::default()
+    };
+    remember(&datadir.network(&spec), joined)?;
     Ok(spec)
 }
 
-/// Adds the remembered settings to `settings`. Also returns a condition if they turn mDNS off, which
-/// the user has not chosen.
+/// A mining address says where rewards go. It may be set for every network, so it does not count.
+const fn asks_to_mine(settings: &NodeSettings) -> bool {
+    settings.hash_rate.is_some() || settings.threads.is_some()
+}
+
+/// Adds the remembered settings to `settings`. The installation has a condition if they turn mDNS
+/// off, which the user has not chosen.
 pub(super) fn with_remembered(
     mut settings: NodeSettings,
     network: &NetworkDir,
-) -> CliResult<(NodeSettings, Option<Condition>)> {
+) -> CliResult<(NodeSettings, Installation)> {
     let (joined, file) = (remembered(network)?, network.path().join(JOINED_FILE));
     let (file, inviters) = (file.display(), joined.peer.unwrap_or_default());
     let hides_lan = joined.no_mdns == Some(true) || inviters.iter().any(|it| is_container(it));
@@ -102,7 +116,15 @@ pub(super) fn with_remembered(
         tracing::info!(%file, "the network is private until its key is removed from this file");
         settings.network_key_file = Some(key);
     }
-    Ok((settings, condition))
+    if !asks_to_mine(&settings) {
+        settings.no_mine = settings.no_mine.or(joined.no_mine);
+    }
+    let installation = Installation {
+        remembered: condition,
+        is_paced: settings.hash_rate.is_some() || joined.no_mine == Some(true),
+        ..Installation::default()
+    };
+    Ok((settings, installation))
 }
 
 /// Whether a peer is in a Compose network that this machine hosts. mDNS is then off by default, or the
@@ -121,9 +143,22 @@ pub(super) fn up_command(datadir: &DataDir, network_key_file: Option<&Path>) -> 
 
 fn remembered(network: &NetworkDir) -> CliResult<NodeSettings> {
     match network.path().join(JOINED_FILE) {
-        file if file.exists() => NodeSettings::read(&file).or_fail(),
+        file if file.exists() => {
+            let mut joined = NodeSettings::read(&file).or_fail()?;
+            // The OS would resolve `..` wrongly if the network's directory is a link.
+            if let Some(key) = &mut joined.network_key_file
+                && let Ok(inner) = key.strip_prefix(network.path().join(".."))
+            {
+                *key = datadir_of(network).join(inner);
+            }
+            Ok(joined)
+        }
         _ => Ok(NodeSettings::default()),
     }
+}
+
+fn datadir_of(network: &NetworkDir) -> &Path {
+    network.path().parent().unwrap_or(network.path())
 }
 
 fn given_key(context: &Context) -> CliResult<Option<PathBuf>> {
@@ -138,22 +173,32 @@ fn given_key(context: &Context) -> CliResult<Option<PathBuf>> {
 /// Remembers the key with which a node has started, so that a plain `up` does not open its network.
 /// A pod has all its settings at every start, so there a missing key is deliberate.
 pub(super) fn remember_key(context: &Context) -> CliResult {
-    let (before, key) = (remembered(&context.network())?, given_key(context)?);
-    if key.is_none() || key == before.network_key_file || is_pod() || context.is_ephemeral() {
+    let before = remembered(&context.network())?;
+    let key = given_key(context)?.or(before.network_key_file.clone());
+    if key.is_none() || is_pod() || context.is_ephemeral() {
         return Ok(());
     }
-    let peers = before.peer.unwrap_or_default();
-    remember(&context.network(), &peers, key.as_deref())
+    let joined = NodeSettings {
+        network_key_file: key,
+        ..before
+    };
+    remember(&context.network(), joined)
 }
 
-fn remember(network: &NetworkDir, peers: &[String], key: Option<&Path>) -> CliResult {
-    let mut table = toml::Table::new();
-    table.insert("peer".into(), peers.to_vec().into());
-    if let Some(key) = key {
+fn remember(network: &NetworkDir, joined: NodeSettings) -> CliResult {
+    let (mut table, peers) = (toml::Table::new(), joined.peer.unwrap_or_default());
+    table.insert("peer".into(), peers.clone().into());
+    if let Some(key) = joined.network_key_file {
+        // A key in the data directory moves with it.
+        let inner = key.strip_prefix(datadir_of(network));
+        let key = inner.map_or_else(|_| key.clone(), |inner| Path::new("..").join(inner));
         table.insert("network-key-file".into(), key.display().to_string().into());
     }
+    if joined.no_mine == Some(true) {
+        table.insert("no-mine".into(), true.into());
+    }
     // The containers' network may be down at the next start.
-    if peers.iter().any(|it| is_container(it)) {
+    if joined.no_mdns == Some(true) || peers.iter().any(|it| is_container(it)) {
         table.insert("no-mdns".into(), true.into());
     }
     let text = format!("# Written by `quarry up`. Delete a line to forget it.\n{table}");
@@ -174,6 +219,8 @@ fn check_selection(context: &Context, invitation: &Invitation) -> CliResult {
     context.require_stopped()
 }
 
+/// Returns the chain spec, and whether the network is paced.
+///
 /// A `known` spec serves if the node is too old to send one. If the node has moved, any member on
 /// the LAN serves.
 fn fetch(
@@ -182,26 +229,27 @@ fn fetch(
     key: Option<&Path>,
     known: Option<ChainSpec>,
     may_use_lan: bool,
-) -> CliResult<ChainSpec> {
+) -> CliResult<(ChainSpec, bool)> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
     let runtime = runtime.or_fail_to("start the async runtime")?;
     let address = invitation.address();
     let advice = match (runtime.block_on(fetch_spec(invitation, key)), known) {
-        (Ok(spec), _) | (Err(FetchError::Unsupported), Some(spec)) => return Ok(spec),
+        (Ok(info), _) => return Ok((info.spec, info.is_paced)),
+        (Err(FetchError::Unsupported), Some(spec)) => return Ok((spec, false)),
         (Err(error @ FetchError::Unsupported), None) => format!(
             "{error}; save the output of `quarry chain show` on that node as FILE, and replace --join with --chain FILE --peer {address}"
         ),
         (Err(error), _) => error.to_string(),
     };
     if may_use_lan
-        && let Some(spec) = runtime.block_on(fetch_spec_on_lan(&invitation.chain_id, key))
+        && let Some(info) = runtime.block_on(fetch_spec_on_lan(&invitation.chain_id, key))
     {
         context.out.note(format_args!(
             "note: the node at {address} is unavailable; joining through a node on the LAN"
         ));
-        return Ok(spec);
+        return Ok((info.spec, info.is_paced));
     }
     Err(CliError::Failure(format!(
         "cannot join through the node at {address}: {advice}"

@@ -224,9 +224,9 @@ fn open_log(context: &Context) -> CliResult<File> {
 }
 
 pub(super) fn config(context: &Context) -> CliResult<Config> {
-    let (settings, remembered) =
+    let (settings, installation) =
         join::with_remembered(context.settings.clone(), &context.network())?;
-    let mine_to = mine_to(context)?;
+    let mine_to = mine_to(context, &settings)?;
     let stratum = match settings.stratum_listen {
         None => None,
         // Stratum can use `--mining-address` even if CPU mining is off.
@@ -245,7 +245,7 @@ pub(super) fn config(context: &Context) -> CliResult<Config> {
                 settings.network_key_file.as_deref(),
             )),
             directories: context.network().storage_dirs(),
-            remembered,
+            ..installation
         },
         rpc_users: rpc_users(settings.rpc_auth.as_deref().unwrap_or_default())?,
         ..Config::new(context.datadir.clone(), context.spec.clone(), settings)
@@ -270,8 +270,7 @@ fn is_on_regtest(context: &Context) -> bool {
 
 /// Returns true if CPU mining is enabled. On regtest it is opt-in: as in Bitcoin Core, blocks are
 /// generated on demand.
-fn mining_enabled(context: &Context) -> bool {
-    let settings = &context.settings;
+fn mining_enabled(context: &Context, settings: &NodeSettings) -> bool {
     let is_requested = settings.threads.is_some()
         || settings.mining_address.is_some()
         || settings.hash_rate.is_some();
@@ -300,9 +299,9 @@ fn overridden_mining_flag(merged: &NodeSettings, given: &NodeSettings) -> Option
 
 /// Returns the payout address for CPU mining, or `None` if mining is off. The default is the
 /// wallet's first address; the wallet is created if necessary.
-fn mine_to(context: &Context) -> CliResult<Option<PubkeyHash>> {
+fn mine_to(context: &Context, settings: &NodeSettings) -> CliResult<Option<PubkeyHash>> {
     let given = mining_address(context)?;
-    if !mining_enabled(context) {
+    if !mining_enabled(context, settings) {
         return Ok(None);
     }
     match given {
@@ -450,8 +449,10 @@ mod tests {
     #[test]
     fn mining_is_opt_in_on_regtest() {
         let datadir = tempfile::tempdir().expect("create a directory");
-        let mines =
-            |chain: &str, flags: &[&str]| mining_enabled(&context(datadir.path(), chain, flags));
+        let mines = |chain: &str, flags: &[&str]| {
+            let context = context(datadir.path(), chain, flags);
+            mining_enabled(&context, &context.settings)
+        };
         let address = ["--mining-address", "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8"];
         assert!(mines("dev", &[]) && !mines("dev", &["--no-mine"]));
         assert!(!mines("regtest", &[]) && !mines("regtest", &["--no-mine", "--threads", "1"]));

@@ -133,6 +133,11 @@ impl RunningNode {
         self.configured.allowedpeers.is_some()
     }
 
+    /// Whether the node was started with a hash rate.
+    pub(crate) const fn is_paced(&self) -> bool {
+        self.configured.hashrate.is_some()
+    }
+
     /// Returns the node's peers, or none if it does not respond.
     pub(crate) fn peers(&self) -> Vec<PeerEntry> {
         let peers = self.rpc.get_within("getpeerinfo", json!([]), TIMEOUT);

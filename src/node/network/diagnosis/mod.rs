@@ -109,6 +109,7 @@ impl Diagnoser {
                     let info = Info {
                         time: ctx.chain.now(),
                         spec: ChainSpec::clone(ctx.chain.reader().spec()),
+                        is_paced: ctx.config.installation.is_paced,
                     };
                     let sent = ctx.swarm.behaviour_mut().info.send_response(channel, info);
                     peer.has_our_spec = sent.is_ok();

@@ -2,6 +2,7 @@
 //!
 //! The request is an empty frame. The response is the Unix time in 8 big-endian bytes, followed by
 //! the text of a chain spec file. That text goes to the parser of the fuzz target `spec_file`.
+//! A paced node begins the text with a comment, which older nodes skip.
 
 use std::io;
 use std::time::Duration;
@@ -22,15 +23,20 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RESPONSE: usize = 4 << 10;
 /// A peer needs one stream in each direction, and one more of each may still be closing.
 const MAX_STREAMS: usize = 4;
+const PACED: &str = "# paced\n";
 
 pub(crate) type Behaviour = request_response::Behaviour<Codec>;
 pub(crate) type Event = request_response::Event<(), Info>;
 
-/// A node's chain spec, which is valid, and the Unix time of its clock.
+/// What a node tells anyone who connects.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Info {
+pub struct Info {
+    /// The Unix time of its clock.
     pub(crate) time: u64,
-    pub(crate) spec: ChainSpec,
+    /// Its chain spec, which is valid.
+    pub spec: ChainSpec,
+    /// Whether its network mines at a limited rate, which a miner at full speed would overwhelm.
+    pub is_paced: bool,
 }
 
 pub(crate) fn behaviour(support: ProtocolSupport) -> Behaviour {
@@ -68,6 +74,7 @@ impl request_response::Codec for Codec {
         let spec = ChainSpec::from_toml(str::from_utf8(text).map_err(invalid)?);
         Ok(Info {
             time: u64::from_be_bytes(*time),
+            is_paced: text.starts_with(PACED.as_bytes()),
             // The error quotes the peer's text.
             spec: spec.map_err(|error| {
                 invalid(escape_controls(&error.to_string()).replace(['\n', '\t'], " "))
@@ -91,7 +98,8 @@ impl request_response::Codec for Codec {
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let chunks = vec![info.time.to_be_bytes().into(), info.spec.to_toml().into()];
+        let text = if info.is_paced { PACED } else { "" }.to_owned() + &info.spec.to_toml();
+        let chunks = vec![info.time.to_be_bytes().into(), text.into()];
         write_frame(io, chunks, MAX_RESPONSE, Deadline::after(TIMEOUT)).await
     }
 }
@@ -119,7 +127,14 @@ mod tests {
         spec.genesis.message = "\u{1}".repeat(75);
         let spec = crate::miner::mine_genesis(spec);
         let text = spec.to_toml();
-        assert_eq!(read(text.as_bytes()).unwrap(), Info { time: 7, spec });
+        assert_eq!(
+            read(text.as_bytes()).unwrap(),
+            Info {
+                time: 7,
+                spec,
+                is_paced: false
+            }
+        );
         let error = read((text + &"\n".repeat(MAX_RESPONSE)).as_bytes()).unwrap_err();
         assert!(error.to_string().contains("exceeds the limit"), "{error}");
     }

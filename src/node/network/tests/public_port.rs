@@ -21,7 +21,8 @@ fn first_attempt_to_join_succeeds_beside_200_idle_connections() {
     assert_eq!(
         node.runtime
             .block_on(fetch_spec(&invitation, None))
-            .unwrap(),
+            .unwrap()
+            .spec,
         **spec
     );
     for mut dropped in &idle[..168] {

@@ -60,7 +60,7 @@ fn new_node_gets_the_spec_from_a_full_node_and_waits_for_its_chain() {
     let spec = hub.chain.reader().spec();
     let invitation = Invitation::new(spec.chain_id(), &hub.address().parse().unwrap()).unwrap();
     let fetched = hub.runtime.block_on(fetch_spec(&invitation, None));
-    assert_eq!(fetched.unwrap().chain_id(), spec.chain_id());
+    assert_eq!(fetched.unwrap().spec.chain_id(), spec.chain_id());
 
     let new = Node::with_peers(&[&hub]);
     until("the new node waits", || {

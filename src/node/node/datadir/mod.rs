@@ -186,7 +186,7 @@ fn read_spec(path: &Path) -> Result<ChainSpec, ChainChoiceError> {
         path: path.to_owned(),
         source,
     })?;
-    ChainSpec::from_toml(&text).map_err(|source| ChainChoiceError::Damaged {
+    ChainSpec::from_own_toml(&text).map_err(|source| ChainChoiceError::Damaged {
         path: path.to_owned(),
         source,
     })

@@ -11,7 +11,6 @@ use libp2p::identity::Keypair;
 use libp2p::request_response::{Message, OutboundFailure, ProtocolSupport};
 use libp2p::swarm::{self, NetworkBehaviour, SwarmEvent, ToSwarm};
 use libp2p::{Multiaddr, PeerId, Swarm, Transport as _, mdns};
-use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::ChainId;
 use tokio::net::lookup_host;
 use tokio::time::sleep;
@@ -20,7 +19,7 @@ use crate::network::discovery::{
     MdnsIpv6, Route, is_from_lan, is_quic, socket_address, strip_peer_id,
 };
 use crate::network::limits::DIAL_TIMEOUT;
-use crate::network::req_resp::info;
+use crate::network::req_resp::info::{self, Info};
 use crate::network::transport::{
     self, Bandwidth, NetworkKey, Shaper, is_handshake_cut, why_unreachable,
 };
@@ -56,21 +55,21 @@ pub enum FetchError {
     WrongId { name: String, found: ChainId },
 }
 
-/// Returns a valid chain spec that has the invitation's chain ID.
+/// Returns the inviter's response, whose chain spec is valid and has the invitation's chain ID.
 ///
 /// The crate that polls an `async fn` compiles its body. With boxed futures, the command line does
 /// not compile libp2p's swarm a second time.
 pub fn fetch_spec<'a>(
     invitation: &'a Invitation,
     network_key_file: Option<&'a Path>,
-) -> LocalBoxFuture<'a, Result<ChainSpec, FetchError>> {
+) -> LocalBoxFuture<'a, Result<Info, FetchError>> {
     Box::pin(from_inviter(invitation, network_key_file))
 }
 
 async fn from_inviter(
     invitation: &Invitation,
     network_key_file: Option<&Path>,
-) -> Result<ChainSpec, FetchError> {
+) -> Result<Info, FetchError> {
     let network_key = network_key_file.map(NetworkKey::load).transpose();
     let network_key = network_key.map_err(NetworkError::from)?;
     let addresses = match &invitation.route {
@@ -84,7 +83,7 @@ async fn from_inviter(
     for address in addresses {
         match request(address, network_key.as_ref()).await {
             Err(FetchError::Unreachable(reason)) => reasons.push(reason),
-            Ok(spec) if spec.chain_id() != invitation.chain_id => {
+            Ok(Info { spec, .. }) if spec.chain_id() != invitation.chain_id => {
                 return Err(FetchError::WrongId {
                     found: spec.chain_id(),
                     name: spec.name,
@@ -97,15 +96,15 @@ async fn from_inviter(
     Err(FetchError::Unreachable(reasons.join("; ")))
 }
 
-/// Returns the chain spec from any node of the LAN that has it. The chain ID authenticates it.
+/// Returns the response of any node of the LAN that has the chain spec. The chain ID authenticates it.
 pub fn fetch_spec_on_lan<'a>(
     chain: &'a ChainId,
     network_key_file: Option<&'a Path>,
-) -> LocalBoxFuture<'a, Option<ChainSpec>> {
+) -> LocalBoxFuture<'a, Option<Info>> {
     Box::pin(from_lan(chain, network_key_file))
 }
 
-async fn from_lan(chain: &ChainId, network_key_file: Option<&Path>) -> Option<ChainSpec> {
+async fn from_lan(chain: &ChainId, network_key_file: Option<&Path>) -> Option<Info> {
     let network_key = network_key_file.map(NetworkKey::load).transpose().ok()?;
     let by_ipv4 = mdns::tokio::Behaviour::new(mdns::Config::default(), PeerId::random()).ok()?;
     let specs = stream::select(
@@ -116,7 +115,7 @@ async fn from_lan(chain: &ChainId, network_key_file: Option<&Path>) -> Option<Ch
     .take(MAX_LAN_NODES)
     .map(|address| request(address, network_key.as_ref()))
     .buffer_unordered(MAX_LAN_NODES)
-    .filter_map(async |spec| spec.ok().filter(|spec| spec.chain_id() == *chain));
+    .filter_map(async |info| info.ok().filter(|info| info.spec.chain_id() == *chain));
     std::pin::pin!(specs).next().await
 }
 
@@ -137,10 +136,7 @@ fn announced(
 }
 
 /// Connects with a temporary identity. The timeouts of the dial and the request end the loop.
-async fn request(
-    address: Multiaddr,
-    network_key: Option<&NetworkKey>,
-) -> Result<ChainSpec, FetchError> {
+async fn request(address: Multiaddr, network_key: Option<&NetworkKey>) -> Result<Info, FetchError> {
     let (key, quic) = (Keypair::generate_ed25519(), is_quic(&address));
     let transport = transport::build(
         &key,
@@ -176,7 +172,7 @@ async fn request(
             SwarmEvent::Behaviour(info::Event::Message {
                 message: Message::Response { response, .. },
                 ..
-            }) => return Ok(response.spec),
+            }) => return Ok(response),
             SwarmEvent::Behaviour(info::Event::OutboundFailure { error, .. }) => {
                 return Err(match error {
                     OutboundFailure::UnsupportedProtocols => FetchError::Unsupported,
@@ -193,6 +189,8 @@ async fn request(
 
 #[cfg(test)]
 mod tests {
+    use quarry_core::consensus::ChainSpec;
+
     use super::*;
 
     #[tokio::test]
