@@ -254,7 +254,6 @@ fn regtest_features_are_refused_on_other_networks() {
         &["up", "--fund", "1"][..],
         &["up", "--detach", "--automine"],
         &["up", "--block-time", "1"],
-        &["faucet", RECIPIENT],
         &["reorg", "1"],
     ] {
         datadir

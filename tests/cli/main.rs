@@ -10,6 +10,7 @@ mod development;
 mod doctor;
 #[cfg(target_os = "linux")]
 mod ephemeral;
+mod faucet;
 #[cfg(target_os = "linux")]
 mod image;
 mod join;

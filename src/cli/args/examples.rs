@@ -52,8 +52,9 @@ pub(super) const MINE: &str = "Examples:
   quarry mine 101 --chain regtest
   quarry mine 1 --address ADDRESS";
 
-pub(super) const FAUCET: &str = "Example:
-  quarry faucet --chain regtest ADDRESS 2.5";
+pub(super) const FAUCET: &str = "Examples:
+  quarry faucet --chain regtest ADDRESS 2.5
+  quarry faucet --url http://192.0.2.7:7659 ADDRESS";
 
 pub(super) const REORG: &str = "Examples:
   quarry reorg --chain regtest 6

@@ -213,7 +213,7 @@ pub(crate) enum Command {
     /// Mine blocks on demand, with or without a running node
     #[command(after_help = examples::MINE)]
     Mine(MineArgs),
-    /// Pay an address from the regtest faucet, and confirm the payment
+    /// Get coins from a node's faucet; on regtest, this also confirms the payment
     #[command(after_help = examples::FAUCET)]
     Faucet(FaucetArgs),
     /// Replace the last blocks of a regtest chain with a branch that has more work
@@ -288,6 +288,9 @@ pub(crate) enum Command {
         #[arg(value_name = "DIR")]
         directory: PathBuf,
     },
+    /// Forward the ports of P2P, RPC and the explorer to the Compose replica that a file names
+    #[command(hide = true)]
+    Entrance { host_file: PathBuf },
 }
 
 /// The settings of a node, as flags of `up` and `network node`.
@@ -408,6 +411,9 @@ pub(crate) struct FaucetArgs {
     /// Amount in coins
     #[arg(default_value = "1", value_parser = amount, allow_negative_numbers = true)]
     pub(crate) amount: Amount,
+    /// URL of the explorer that has the faucet [default: that of the running node]
+    #[arg(long, env = "QUARRY_FAUCET_URL", value_name = "URL")]
+    pub(crate) url: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]

@@ -8,6 +8,8 @@ mod consolidate;
 mod default_network;
 mod doctor;
 mod download;
+mod entrance;
+mod faucet;
 mod health;
 mod history;
 mod init;
@@ -17,8 +19,8 @@ mod network;
 mod network_key;
 mod peers;
 mod print;
-mod regtest;
 mod reindex;
+mod reorg;
 mod reset;
 mod rpc;
 mod rpc_auth;
@@ -167,8 +169,9 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
         Command::GetBalance(args) => balance::run(context, args),
         Command::Send(args) => send::run(context, args),
         Command::Mine(args) => mine::run(context, args),
-        Command::Faucet(args) => regtest::faucet(context, args),
-        Command::Reorg(args) => regtest::reorg(context, args),
+        Command::Faucet(args) => faucet::run(context, args),
+        Command::Entrance { host_file } => entrance::run(host_file),
+        Command::Reorg(args) => reorg::run(context, args),
         Command::Snapshot(command) => snapshot::run(context, command),
         Command::Rpc(args) => rpc::run(context, args),
         Command::NetworkKey(command) => network_key::run(context, command),

@@ -1,35 +1,22 @@
-//! The `faucet` and `reorg` commands, which call the RPC methods of the same names on regtest.
+//! The `reorg` command, which calls the RPC method of the same name on regtest.
 
-use quarry_node::rpc::Client;
-use quarry_node::rpc::results::{Faucet, Reorg};
+use quarry_node::rpc::results::Reorg;
 use serde_json::json;
 
-use crate::cli::args::{FaucetArgs, ReorgArgs};
+use crate::cli::args::ReorgArgs;
 use crate::cli::backend::{rpc_failure, running_node};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::cli::term::output::coins;
-
-/// Pays an address and prints the confirmed transaction.
-pub(super) fn faucet(context: &Context, args: &FaucetArgs) -> CliResult {
-    let client = regtest_node(context, "faucet")?;
-    let address = context.address("ADDRESS", &args.address)?.to_string();
-    let paid = client
-        .call("faucet", json!([address, coins(args.amount)]))
-        .map_err(rpc_failure)?;
-    if context.out.is_json() {
-        return context.out.json(&paid);
-    }
-    let Faucet { txid, height, .. } = client.parse("faucet", &paid).or_fail()?;
-    context.out.line(format_args!(
-        "Paid {} to {address}, confirmed at height {height}\nTransaction: {txid}",
-        args.amount
-    ))
-}
 
 /// Reorganises the chain and prints what changed.
-pub(super) fn reorg(context: &Context, args: &ReorgArgs) -> CliResult {
-    let client = regtest_node(context, "reorg")?;
+pub(super) fn run(context: &Context, args: &ReorgArgs) -> CliResult {
+    if !context.spec.is_regtest() {
+        return Err(CliError::Usage(format!(
+            "reorg works only on regtest, but the network is '{}': add --chain regtest",
+            context.spec.name
+        )));
+    }
+    let client = running_node(context)?;
     let params = json!({
         "depth": args.depth,
         "drop": args.drop,
@@ -42,16 +29,6 @@ pub(super) fn reorg(context: &Context, args: &ReorgArgs) -> CliResult {
     }
     let done = client.parse("reorg", &done).or_fail()?;
     context.out.line(describe_reorg(args, done))
-}
-
-fn regtest_node(context: &Context, command: &str) -> CliResult<Client> {
-    if !context.spec.is_regtest() {
-        return Err(CliError::Usage(format!(
-            "{command} works only on regtest, but the network is '{}': add --chain regtest",
-            context.spec.name
-        )));
-    }
-    running_node(context)
 }
 
 fn describe_reorg(args: &ReorgArgs, done: Reorg) -> String {

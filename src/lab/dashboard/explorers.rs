@@ -67,6 +67,13 @@ pub(super) async fn explorer(
     }
 }
 
+/// Responds to a form, such as the faucet's.
+pub(super) async fn reject() -> Response {
+    let text = "This copy of the explorer is read-only. Open the node's own explorer, such as that \
+                of the network's entrance.\n";
+    (StatusCode::METHOD_NOT_ALLOWED, text).into_response()
+}
+
 /// Returns a 503, after which a browser loads the page again by itself.
 fn unavailable(reason: &str) -> Response {
     let headers = [(RETRY_AFTER, "3"), (REFRESH, "3")];

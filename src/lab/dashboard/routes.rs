@@ -78,7 +78,10 @@ pub(super) fn router(site: Arc<Site>) -> Router {
         .route("/api/class/qr", get(class::qr))
         .route("/api/class/export", get(class::export))
         .route("/api/{kind}/{id}", get(query))
-        .route("/explorer/{*rest}", get(explorers::explorer))
+        .route(
+            "/explorer/{*rest}",
+            get(explorers::explorer).post(explorers::reject),
+        )
         .fallback(other_page)
         .layer(DefaultBodyLimit::max(max_body))
         .layer(from_fn_with_state(Arc::clone(&site), guard))

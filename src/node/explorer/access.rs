@@ -77,7 +77,7 @@ pub(super) fn cross_origin(allowed: &[CorsOrigin], request: &Request) -> Option<
     })
 }
 
-/// The clients that may broadcast transactions and use the faucet.
+/// The clients that may broadcast transactions and use the faucet of regtest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum BroadcastPolicy {
     /// Programs on this machine, and its browser on pages of origins that are allowed by name.

@@ -2,15 +2,16 @@
 //! served on a dedicated port.
 //!
 //! `application` returns the routes, which a node serves. Only
-//! the API's broadcast and faucet endpoints modify the node.
+//! broadcasts and the faucet modify the node.
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `server`, `error` | routes, limits and security headers |
+//! | `server`, `body`, `error` | routes, limits and security headers |
 //! | `site` | the state that the handlers share |
 //! | `access` | the origins that may use the API, and the clients that may broadcast |
 //! | `pages` | HTML pages |
 //! | `esplora` | `/api`, the Esplora API |
+//! | `faucet`, `wallet_faucet` | the payments behind the form and the API, and their limits |
 //! | `index` | the index of spends, script hashes and address totals, built on demand |
 //! | `mempool_log` | what the mempool's events add to its own indexes |
 //! | `regtest` | the tools and the well-known addresses of a development chain |
@@ -21,10 +22,12 @@
 //! | `format` | formatting of times, numbers, scripts and untrusted bytes |
 
 mod access;
+mod body;
 mod counters;
 mod error;
 mod esplora;
 mod events;
+mod faucet;
 mod format;
 mod health;
 mod index;
@@ -36,6 +39,7 @@ mod regtest;
 mod server;
 mod site;
 mod spent;
+mod wallet_faucet;
 
 #[cfg(test)]
 mod tests;
@@ -44,3 +48,4 @@ pub(crate) use access::{BroadcastPolicy, CorsOrigin};
 pub use events::{StreamEvent, StreamRecord};
 pub(crate) use server::{application, limits};
 pub(crate) use site::{Config, ExplorerContext};
+pub(crate) use wallet_faucet::{Faucet, Unpaid};

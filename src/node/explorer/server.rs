@@ -41,7 +41,8 @@ const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; c
 const HEADERS: [(HeaderName, &str); 4] = [
     (CONTENT_SECURITY_POLICY, POLICY),
     (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    (REFERRER_POLICY, "no-referrer"),
+    // With `no-referrer`, a browser would hide the origin of the faucet's form.
+    (REFERRER_POLICY, "same-origin"),
     (CACHE_CONTROL, "no-cache"),
 ];
 

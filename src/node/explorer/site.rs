@@ -15,6 +15,7 @@ use super::counters::Counters;
 use super::error::RequestError;
 use super::index::Index;
 use super::mempool_log::MempoolLog;
+use super::wallet_faucet::Faucet;
 use crate::chain::{ChainHandle, ChainReader, SettableClock};
 use crate::http::{HostPolicy, PermitPool};
 use crate::mempool::MempoolHandle;
@@ -55,6 +56,8 @@ pub(crate) struct ExplorerContext {
     pub stratum: Option<StratumHandle>,
     /// The P2P network, if networking is running.
     pub network: Option<NetworkHandle>,
+    /// The faucet of `--faucet`, if it is on.
+    pub faucet: Option<Arc<Faucet>>,
     /// When the node started.
     pub started: Instant,
 }

@@ -4,6 +4,7 @@
 //!   uses `hyper` directly.
 //! - `serve_browsers` adds compression and room for cookies, and `asset` adds revalidation.
 //! - `Server` keeps the connections of either while its router is replaced.
+//! - [`forward()`] passes connections on to another server.
 //! - [`HostPolicy`] rejects DNS rebinding and cross-origin requests.
 //! - [`PermitPool`] limits the number of concurrent blocking handlers.
 //! - [`reject_connection`] responds to a connection over the limit, on any TCP listener.
@@ -11,6 +12,7 @@
 mod asset;
 mod client;
 mod compress;
+mod forward;
 mod host_policy;
 mod idle;
 mod locality;
@@ -22,7 +24,9 @@ pub(crate) mod testing;
 
 pub use asset::asset;
 pub use client::get;
+pub use forward::{Traffic, forward};
 pub use host_policy::HostPolicy;
+pub(crate) use locality::client_ip;
 pub use locality::is_local;
 pub(crate) use permits::Permit;
 pub use permits::PermitPool;

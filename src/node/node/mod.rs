@@ -27,6 +27,7 @@ mod database_error;
 mod datadir;
 mod doctor;
 mod event_logger;
+mod faucet;
 mod fd_limit;
 mod funding;
 mod handover;

@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use super::config::{Config, Endpoints};
 use super::datadir::open;
 use super::event_logger::{self, NOTICE_CAPACITY, Notice};
+use super::faucet;
 use super::fd_limit::FdLimit;
 use super::funding;
 use super::handover::{Adjustable, Handover, Presence, Published};
@@ -185,8 +186,8 @@ impl Starting<'_> {
         let (endpoints, restart) = (&servers.endpoints, servers.restart());
         let context = self.rpc_context(&components, endpoints, &restart);
         self.start_wallet_sync(Arc::clone(&context));
-        let rpc = self.rpc_router(context, &cookie, users);
-        let explorer = self.start_explorer(&components);
+        let rpc = self.rpc_router(Arc::clone(&context), &cookie, users);
+        let explorer = self.start_explorer(&components, context);
         self.serve_http(&servers, rpc, explorer);
 
         let node_file = node_file(self.config, endpoints, &components.network);
@@ -436,7 +437,7 @@ impl Starting<'_> {
     }
 
     /// Starts the explorer's background work, and returns its routes.
-    fn start_explorer(&mut self, components: &Components) -> Router {
+    fn start_explorer(&mut self, components: &Components, rpc: Arc<RpcContext>) -> Router {
         let config = self.config;
         let context = ExplorerContext {
             chain: self.chain.clone(),
@@ -444,6 +445,7 @@ impl Starting<'_> {
             miner: Some(components.miner.clone()),
             stratum: components.stratum.clone(),
             network: Some(components.network.clone()),
+            faucet: config.faucet.map(|cap| Arc::new(faucet::start(rpc, cap))),
             started: self.started,
         };
         let settings = explorer::Config {

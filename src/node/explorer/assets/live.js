@@ -134,6 +134,8 @@ function patch(old, fresh) {
 }
 
 async function update() {
+  // A fresh copy of a form lacks what the user has entered, and the message about it.
+  if (document.querySelector("main form")) return;
   const response = await fetch(location.href, { signal: AbortSignal.timeout(PAGE_TIMEOUT_MS) });
   // An error page is replaced once its subject exists, but a busy node does not blank a good page.
   if (response.status >= 500) throw new Error(`status ${response.status}`);

@@ -1,45 +1,26 @@
 //! `POST /tx` and `POST /txs/package`.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use axum::body::{Bytes, to_bytes};
+use axum::body::Bytes;
 use axum::extract::{Query, Request, State};
-use axum::http::StatusCode;
 use quarry_core::primitives::{Amount, COIN, Decode, Transaction, Txid};
 use serde::Deserialize;
 use serde_json::{Map, Number, Value, json};
-use tokio::time::timeout;
 
 use super::ApiResult;
 use super::json::{json, text};
 use crate::explorer::error::RequestError;
-use crate::explorer::regtest;
 use crate::explorer::site::Site;
+use crate::explorer::{body, regtest};
 use crate::mempool::{
     Accepted, FeeRate, PackageResult, Policy, RejectClass, RejectError, TxSource, TxSubmission,
 };
 
-/// Maximum size of a request body. The largest transaction or package that the mempool accepts has
-/// about 200,000 hexadecimal digits.
-const MAX_BODY_BYTES: usize = 256 << 10;
-/// Time that a client has to send the body.
-const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-
 /// Reads the body of a request, if its sender may broadcast.
-pub(super) async fn body(site: &Site, request: Request) -> Result<Bytes, RequestError> {
+async fn body(site: &Site, request: Request) -> Result<Bytes, RequestError> {
     site.config.broadcast.check(&request)?;
-    match timeout(BODY_TIMEOUT, to_bytes(request.into_body(), MAX_BODY_BYTES)).await {
-        Ok(Ok(bytes)) => Ok(bytes),
-        Ok(Err(_)) => Err(RequestError::new(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            format!("The request body is incomplete or exceeds {MAX_BODY_BYTES} bytes."),
-        )),
-        Err(_) => Err(RequestError::new(
-            StatusCode::REQUEST_TIMEOUT,
-            "The request body did not arrive in time.",
-        )),
-    }
+    body::read(request).await
 }
 
 fn decode(digits: &[u8], max_fee_rate: Option<u64>) -> Result<TxSubmission, RequestError> {

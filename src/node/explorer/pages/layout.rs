@@ -44,6 +44,7 @@ pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
                         a href="/blocks" { "Blocks" }
                         a href="/forks" { "Forks" }
                         a href="/peers" { "Peers" }
+                        @if site.context.faucet.is_some() { a href="/faucet" { "Faucet" } }
                     }
                     form action="/search" role="search" {
                         input type="search" name="q" aria-label="Search" autocomplete="off" spellcheck="false"

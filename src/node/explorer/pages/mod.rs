@@ -9,6 +9,7 @@ mod blocks;
 mod bytes;
 mod charts;
 mod error;
+mod faucet;
 mod forks;
 mod home;
 mod layout;
@@ -38,6 +39,7 @@ pub(super) fn routes(site: &Arc<Site>) -> Router<Arc<Site>> {
         .route("/blocks", get(blocks::blocks))
         .route("/forks", get(forks::forks))
         .route("/peers", get(peers::peers))
+        .route("/faucet", get(faucet::form).post(faucet::submit))
         .route("/block/{id}", get(block::block))
         .route("/tx/{txid}", get(transaction::transaction))
         .route("/address/{address}", get(address::address))

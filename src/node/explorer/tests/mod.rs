@@ -72,6 +72,7 @@ impl Site {
             miner: miner.as_ref().map(|(miner, _)| miner.clone()),
             stratum: None,
             network,
+            faucet: None,
             started: Instant::now(),
         };
         let listener = runtime
@@ -191,7 +192,7 @@ fn assert_safe(response: &Response) {
     for part in [
         "content-security-policy: default-src 'none'",
         "x-content-type-options: nosniff",
-        "referrer-policy: no-referrer",
+        "referrer-policy: same-origin",
     ] {
         assert!(response.head.contains(part), "{part}: {}", response.head);
     }

@@ -142,7 +142,7 @@ fn faucet_pays_over_http_and_explains_bad_requests() {
     }
     assert_eq!(site.chain.reader().tip(), tip);
     let elsewhere = Site::new().post("/faucet", "{}");
-    assert!(elsewhere.status == 404 && elsewhere.body.contains("only on regtest"));
+    assert!(elsewhere.status == 404 && elsewhere.body.contains("has no faucet"));
 }
 
 /// Both endpoints check the sender first, and reject the empty body of a permitted one with 400.

@@ -87,6 +87,8 @@ pub struct Config {
     pub esplora_cors: Vec<CorsOrigin>,
     /// The clients that may broadcast through the Esplora API.
     pub esplora_broadcast: BroadcastPolicy,
+    /// The largest payment of the faucet. `None` turns the faucet off.
+    pub faucet: Option<Amount>,
     /// The highest fee that a wallet transaction may pay.
     pub max_tx_fee: Amount,
     /// The number of test accounts to fund on regtest.
@@ -133,6 +135,7 @@ impl Config {
             node_name: settings.node_name,
             esplora_cors: settings.esplora_cors.unwrap_or_default(),
             esplora_broadcast: settings.esplora_broadcast.unwrap_or_default(),
+            faucet: settings.faucet.filter(|cap| *cap > Amount::ZERO),
             rpc_user: settings.rpc_user,
             rpc_password: settings.rpc_password,
             mining_address: settings.mining_address,

@@ -57,7 +57,8 @@ pub struct NodeSettings {
     #[arg(long, help_heading = MINING, env = "QUARRY_MINING_ADDRESS", value_name = "ADDRESS",
         visible_alias = "address")]
     pub mining_address: Option<String>,
-    /// Do not mine [default on regtest, unless --threads, --hash-rate or --mining-address is given]
+    /// Do not mine [default on regtest, unless --threads, --hash-rate or --mining-address is given,
+    /// and after joining a paced network, unless one of the first two is]
     #[arg(long, help_heading = MINING, env = "QUARRY_NO_MINE", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
     pub no_mine: Option<bool>,
@@ -181,6 +182,12 @@ pub struct NodeSettings {
         value_parser = cleaned::<BroadcastPolicy>)]
     #[serde(deserialize_with = "values::some")]
     pub esplora_broadcast: Option<BroadcastPolicy>,
+    /// Give every client of the explorer up to this many coins per request, from the default
+    /// wallet [default: 0, which is off]
+    #[arg(long, help_heading = INTERFACES, env = "QUARRY_FAUCET", value_name = "COINS",
+        value_parser = cleaned::<Amount>)]
+    #[serde(deserialize_with = "values::some")]
+    pub faucet: Option<Amount>,
 
     /// Highest fee that a wallet transaction may pay [default: 0.1]
     #[arg(long, help_heading = WALLET, env = "QUARRY_MAX_TX_FEE", value_name = "COINS",
@@ -318,6 +325,7 @@ impl NodeSettings {
             node_name: self.node_name.or(other.node_name),
             esplora_cors: self.esplora_cors.or(other.esplora_cors),
             esplora_broadcast: self.esplora_broadcast.or(other.esplora_broadcast),
+            faucet: self.faucet.or(other.faucet),
             max_tx_fee: self.max_tx_fee.or(other.max_tx_fee),
             fund: self.fund.or(other.fund),
             block_time: self.block_time.or(other.block_time),

@@ -1,0 +1,62 @@
+//! The hidden `entrance` command: the service of the Compose file that leads to one replica.
+
+use std::fs::{File, TryLockError};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
+use std::path::Path;
+
+use quarry_node::http::{Traffic, forward};
+use tokio::net::TcpListener;
+
+use crate::cli::error::{CliResult, Context as _};
+use crate::cli::foreground::run_with_workers;
+
+/// P2P, RPC and the explorer, whose faucet needs to know its clients.
+const PORTS: [(u16, Traffic); 3] = [
+    (7667, Traffic::Bytes),
+    (7668, Traffic::Bytes),
+    (7669, Traffic::Http),
+];
+
+/// Forwards the ports to the replica that `host_file` names, until a signal arrives.
+pub(super) fn run(host_file: &Path) -> CliResult {
+    run_with_workers(1, |stop| async move {
+        for (port, traffic) in PORTS {
+            let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await;
+            let listener = listener.or_fail_to(format!("listen on port {port}"))?;
+            let file = host_file.to_owned();
+            tokio::spawn(forward(listener, traffic, move || locate(&file, port)));
+        }
+        stop.cancelled().await;
+        Ok(())
+    })
+}
+
+/// A replica locks its file while it runs. Otherwise the name in it could lead to any host.
+fn locate(host_file: &Path, port: u16) -> io::Result<SocketAddr> {
+    let down = || io::Error::other("the node is not running");
+    let file = File::open(host_file).map_err(|_| down())?;
+    let Err(TryLockError::WouldBlock) = file.try_lock_shared() else {
+        return Err(down());
+    };
+    let host = io::read_to_string(file)?;
+    let mut addresses = (host.trim(), port).to_socket_addrs()?;
+    addresses.find(SocketAddr::is_ipv4).ok_or_else(down)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_running_replica_is_located() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node-1.host");
+        assert!(locate(&path, 7).is_err());
+        std::fs::write(&path, "127.0.0.9\n").unwrap();
+        assert!(locate(&path, 7).is_err());
+        let held = File::open(&path).unwrap();
+        held.lock().unwrap();
+        assert_eq!(locate(&path, 7).unwrap().to_string(), "127.0.0.9:7");
+    }
+}

@@ -1,0 +1,98 @@
+//! The `faucet` command. It calls the RPC method on regtest, and an explorer's faucet elsewhere.
+
+use std::time::Duration;
+
+use quarry_core::primitives::Txid;
+use quarry_core::util::input::{self, escape_controls, truncate};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::cli::args::FaucetArgs;
+use crate::cli::backend::{find_node, rpc_failure, running_node};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::output::coins;
+
+/// This exceeds the waits of a faucet for its turn and for its peers.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum length of a faucet's message in an error.
+const MAX_MESSAGE: usize = 400;
+
+#[derive(Deserialize)]
+struct Paid {
+    txid: Txid,
+    height: Option<u32>,
+}
+
+/// Requests a payment, and prints its transaction.
+pub(super) fn run(context: &Context, args: &FaucetArgs) -> CliResult {
+    let (address, amount) = (input::address(&args.address), coins(args.amount));
+    let order = json!({ "address": address, "amount": amount });
+    let paid = match &args.url {
+        Some(url) => request(url, &order)?,
+        None if context.spec.is_regtest() => {
+            let client = running_node(context)?;
+            let address = context.address("ADDRESS", &address)?.to_string();
+            let paid = client.call("faucet", json!([address, amount]));
+            paid.map_err(rpc_failure)?
+        }
+        None => {
+            let advice = "; name a faucet with --url, or add --chain regtest";
+            let explorer = find_node(context, advice)?.node().explorer;
+            let explorer = explorer.ok_or_else(|| CliError::failure("the node has no explorer"))?;
+            request(&explorer.to_string(), &order).map_err(|error| {
+                error.map_message(|text| format!("{text}\nfor another node's faucet, add --url"))
+            })?
+        }
+    };
+    let Paid { txid, height } = Paid::deserialize(&paid).or_fail_to("read the response")?;
+    let confirmed = height.map(|height| format!(", confirmed at height {height}"));
+    let (amount, confirmed) = (args.amount, confirmed.unwrap_or_default());
+    context.out.show(
+        || paid.clone(),
+        || format!("Paid {amount} to {address}{confirmed}\nTransaction: {txid}"),
+    )
+}
+
+/// Accepts the URL of an explorer, of its API, or of its faucet.
+fn endpoint(url: &str) -> String {
+    let url = input::clean(url).trim_end_matches('/');
+    let root = url.trim_end_matches("/faucet").trim_end_matches("/api");
+    let scheme = if root.contains("://") { "" } else { "http://" };
+    format!("{scheme}{root}/api/faucet")
+}
+
+fn request(url: &str, order: &Value) -> CliResult<Value> {
+    let url = endpoint(url);
+    let request = ureq::post(&url).config().timeout_global(Some(TIMEOUT));
+    // A proxy from the environment would hide the client, and rarely reaches a team's LAN.
+    let request = request.proxy(None).http_status_as_error(false).build();
+    let sent = request.send(order.to_string());
+    let mut response = sent.or_fail_to(format!("reach {url}"))?;
+    let body = response.body_mut().read_to_string();
+    let body = body.or_fail_to(format!("read the response of {url}"))?;
+    if !response.status().is_success() {
+        let message = escape_controls(truncate(body.trim(), MAX_MESSAGE));
+        let status = response.status().as_u16();
+        return Err(CliError::Failure(format!("{url} ({status}): {message}")));
+    }
+    serde_json::from_str(&body).or_fail_to(format!("read the response of {url}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_url_of_an_explorer_leads_to_its_faucet() {
+        for url in [
+            "a:7",
+            "http://a:7/",
+            " a:7/api",
+            "http://a:7/faucet",
+            "a:7/api/faucet/",
+        ] {
+            assert_eq!(endpoint(url), "http://a:7/api/faucet");
+        }
+    }
+}

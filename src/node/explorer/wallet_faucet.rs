@@ -1,0 +1,145 @@
+//! The faucet of `--faucet`, which pays from the node's default wallet, within limits.
+
+use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use axum::http::StatusCode;
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Amount, Txid};
+use quarry_core::util::log;
+use quarry_core::util::sync::lock;
+
+use super::error::RequestError;
+use crate::http::{Permit, PermitPool};
+
+/// Payments that one client gets per [`WINDOW`]. With more, a script in a loop would drain the
+/// rewards. With fewer, the tests of one service, or a team behind one proxy, would run out.
+pub(super) const PAYMENTS_PER_CLIENT: usize = 60;
+const WINDOW: Duration = Duration::from_secs(3600);
+/// Time that a request waits for the payments before it.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why the wallet has not paid.
+pub(crate) enum Unpaid {
+    /// It does not exist, or has too few spendable coins.
+    Empty,
+    /// The node is catching up with its network.
+    Behind,
+    /// Any other reason, whose text is not for other machines.
+    Failed(String),
+}
+
+/// Sends a payment from the wallet. It blocks, and runs under the given permit.
+pub(crate) type Wallet = dyn Fn(&Permit, Address, Amount) -> Result<Txid, Unpaid> + Send + Sync;
+
+/// The state of `--faucet`.
+pub(crate) struct Faucet {
+    /// The largest payment.
+    pub(super) cap: Amount,
+    wallet: Box<Wallet>,
+    recent: Mutex<Recent>,
+    /// Payments have a pool of their own, so that they cannot hold up the pages.
+    permits: PermitPool,
+}
+
+/// A client that may use the faucet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Client(pub(super) Option<IpAddr>);
+
+/// The payments of the last [`WINDOW`], oldest first.
+#[derive(Default)]
+struct Recent(VecDeque<(Instant, Client)>);
+
+impl Recent {
+    /// Counts a payment, or returns how long the client must wait.
+    fn add(&mut self, now: Instant, client: Client) -> Result<(), Duration> {
+        self.0.retain(|(time, _)| now < *time + WINDOW);
+        let mut times = self.0.iter().rev().filter(|(_, it)| *it == client);
+        if let Some((oldest, _)) = times.nth(PAYMENTS_PER_CLIENT - 1) {
+            return Err(*oldest + WINDOW - now);
+        }
+        self.0.push_back((now, client));
+        Ok(())
+    }
+}
+
+impl Faucet {
+    pub(crate) fn new(cap: Amount, wallet: Box<Wallet>) -> Self {
+        Self {
+            cap,
+            wallet,
+            recent: Mutex::default(),
+            permits: PermitPool::new(1, QUEUE_TIMEOUT),
+        }
+    }
+
+    pub(super) async fn pay(
+        self: Arc<Self>,
+        client: Client,
+        address: Address,
+        amount: Amount,
+    ) -> Result<Txid, RequestError> {
+        let permit = self.permits.acquire().await;
+        let permit = permit.ok_or_else(|| RequestError::unavailable("The faucet is busy"))?;
+        let paid = permit.run_lending(move |permit| self.send(permit, client, address, amount));
+        paid.await.map_err(|error| RequestError::internal(&error))?
+    }
+
+    fn send(
+        &self,
+        permit: &Permit,
+        client: Client,
+        address: Address,
+        amount: Amount,
+    ) -> Result<Txid, RequestError> {
+        if amount > self.cap {
+            let message = format!("This faucet pays at most {} per request.", self.cap);
+            return Err(RequestError::bad_request(message));
+        }
+        // The payment counts already, because the wallet may lend its permit while it waits.
+        let now = Instant::now();
+        lock(&self.recent).add(now, client).map_err(|wait| {
+            let message = format!(
+                "This faucet pays each client {PAYMENTS_PER_CLIENT} times per hour; try again in {} min.",
+                wait.as_secs() / 60 + 1
+            );
+            RequestError::new(StatusCode::TOO_MANY_REQUESTS, message)
+        })?;
+        (self.wallet)(permit, address, amount).map_err(|unpaid| {
+            lock(&self.recent).0.retain(|it| *it != (now, client));
+            let message = match unpaid {
+                Unpaid::Behind => return RequestError::unavailable("The faucet's node is syncing"),
+                Unpaid::Empty => format!(
+                    "The faucet is empty: it cannot pay {amount} now. It fills when its node's \
+                     default wallet gets a block reward or a payment."
+                ),
+                Unpaid::Failed(error) => {
+                    log::warn!(%error, "the faucet cannot pay");
+                    "The faucet's wallet cannot pay; the node's log has the reason.".to_owned()
+                }
+            };
+            RequestError::new(StatusCode::SERVICE_UNAVAILABLE, message)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_waits_until_its_oldest_payment_is_an_hour_old() {
+        let [first, second] = [1, 2].map(|last| Client(Some([10, 0, 0, last].into())));
+        let (mut recent, start) = (Recent::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        for seconds in 0..60 {
+            recent.add(at(seconds), first).unwrap();
+        }
+        assert_eq!(recent.add(at(600), first), Err(Duration::from_secs(3000)));
+        assert_eq!(recent.add(at(600), second), Ok(()));
+        assert_eq!(recent.add(at(3600), first), Ok(()));
+        assert_eq!(recent.add(at(3600), first), Err(Duration::from_secs(1)));
+    }
+}

@@ -1,0 +1,192 @@
+//! Forwards connections to a server whose address can change.
+//!
+//! A forwarded connection ends when the server ends it, so the server's limits and timeouts also
+//! bound this side.
+
+use std::future::pending;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
+use std::time::Duration;
+
+use axum::http::{HeaderValue, Request};
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use quarry_core::util::log;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, split};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+use tokio_io_timeout::TimeoutWriter;
+
+use super::locality::FORWARDED_FOR;
+use super::serve::{ACCEPT_PAUSE, HEADER_TIMEOUT, WRITE_TIMEOUT};
+
+/// Time that the server has to accept a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What a forwarded connection carries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Traffic {
+    /// Bytes, which pass unchanged.
+    Bytes,
+    /// HTTP requests, each of which gets the client's address as its `X-Forwarded-For`.
+    Http,
+}
+
+/// Forwards each connection to the address that `locate` returns at that time. `locate` may block.
+/// Never returns.
+pub async fn forward(
+    listener: TcpListener,
+    traffic: Traffic,
+    locate: impl Fn() -> io::Result<SocketAddr> + Clone + Send + 'static,
+) {
+    loop {
+        let (client, from) = match listener.accept().await {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                log::warn!(%error, "cannot accept a connection");
+                sleep(ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
+        let locate = locate.clone();
+        tokio::spawn(async move {
+            let connect = async { TcpStream::connect(spawn_blocking(locate).await??).await };
+            let connected = timeout(CONNECT_TIMEOUT, connect).await;
+            match (connected.unwrap_or_else(|late| Err(late.into())), traffic) {
+                (Ok(server), Traffic::Bytes) => bytes(stream(client), stream(server)).await,
+                (Ok(server), Traffic::Http) => {
+                    requests(stream(client), stream(server), from.ip()).await;
+                }
+                (Err(error), _) => log::warn!(%error, "cannot forward a connection"),
+            }
+        });
+    }
+}
+
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for T {}
+
+fn stream(socket: TcpStream) -> impl Stream {
+    // A failure only adds latency.
+    let _ = socket.set_nodelay(true);
+    let mut socket = TimeoutWriter::new(socket);
+    socket.set_timeout(Some(WRITE_TIMEOUT));
+    Box::pin(socket)
+}
+
+/// An error of either side just ends the connection, here and in [`requests`].
+async fn bytes(client: impl Stream, server: impl Stream) {
+    let (mut from_client, mut to_client) = split(client);
+    let (mut from_server, mut to_server) = split(server);
+    let upstream = async {
+        let _ = copy(&mut from_client, &mut to_server).await;
+        let _ = to_server.shutdown().await;
+        // The response may still come.
+        pending::<()>().await;
+    };
+    tokio::select! {
+        () = upstream => {}
+        _ = copy(&mut from_server, &mut to_client) => {}
+    }
+}
+
+async fn requests(client: impl Stream, server: impl Stream, from: IpAddr) {
+    let sending = hyper::client::conn::http1::Builder::new();
+    let handshake = sending.handshake(TokioIo::new(server)).await;
+    let Ok((sender, upstream)) = handshake else {
+        return;
+    };
+    let sender = &Mutex::new(sender);
+    let relay = service_fn(|mut request: Request<_>| async move {
+        let from = HeaderValue::try_from(from.to_string()).expect("an IP address is ASCII");
+        request.headers_mut().insert(FORWARDED_FOR, from);
+        let mut sender = sender.lock().await;
+        sender.ready().await?;
+        sender.send_request(request).await
+    });
+    let mut serving = hyper::server::conn::http1::Builder::new();
+    serving
+        .timer(TokioTimer::new())
+        .title_case_headers(true)
+        .header_read_timeout(HEADER_TIMEOUT);
+    let mut downstream = pin!(serving.serve_connection(TokioIo::new(client), relay));
+    tokio::select! {
+        _ = downstream.as_mut() => return,
+        _ = upstream => downstream.as_mut().graceful_shutdown(),
+    }
+    // The client still gets the rest of the last response.
+    let _ = downstream.await;
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use axum::http::HeaderMap;
+    use axum::routing::post;
+    use tokio::io::AsyncReadExt;
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+    use crate::http::{Limits, serve};
+
+    async fn listen() -> (TcpListener, SocketAddr) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        (listener, address)
+    }
+
+    /// Returns a connection through a forwarder to a server that repeats the client and the body.
+    async fn connect(traffic: Traffic, stop: &CancellationToken) -> TcpStream {
+        let ((inner, server), (outer, entrance)) = (listen().await, listen().await);
+        let echo = async |headers: HeaderMap, body: String| {
+            let clients: Vec<_> = headers.get_all(FORWARDED_FOR).iter().collect();
+            format!("{clients:?} {body}")
+        };
+        let app = Router::new().route("/", post(echo));
+        serve("test", inner, app, Limits { connections: 4 }, stop.clone());
+        tokio::spawn(forward(outer, traffic, move || Ok(server)));
+        TcpStream::connect(entrance).await.unwrap()
+    }
+
+    fn request(connection: &str, body: &str) -> String {
+        format!(
+            "POST / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 10.0.0.1\r\nConnection: {connection}\r\n\
+             Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        )
+    }
+
+    #[tokio::test]
+    async fn responses_arrive_whole_and_a_client_cannot_choose_its_address() {
+        for (traffic, client) in [(Traffic::Http, "127.0.0.1"), (Traffic::Bytes, "10.0.0.1")] {
+            let stop = CancellationToken::new();
+            let mut stream = connect(traffic, &stop).await;
+            let large = "x".repeat(1 << 20);
+            let both = request("keep-alive", "first") + &request("close", &large);
+            stream.write_all(both.as_bytes()).await.unwrap();
+            let mut responses = String::new();
+            stream.read_to_string(&mut responses).await.unwrap();
+            assert!(responses.contains(&format!("[{client:?}] first")));
+            assert!(responses.ends_with(&format!("[{client:?}] {large}")));
+        }
+    }
+
+    #[tokio::test]
+    async fn idle_connection_ends_with_the_server() {
+        for traffic in [Traffic::Http, Traffic::Bytes] {
+            let stop = CancellationToken::new();
+            let mut stream = connect(traffic, &stop).await;
+            let first = request("keep-alive", "");
+            stream.write_all(first.as_bytes()).await.unwrap();
+            stream.read_u8().await.unwrap();
+            stop.cancel();
+            let mut rest = Vec::new();
+            let ended = timeout(HEADER_TIMEOUT / 2, stream.read_to_end(&mut rest)).await;
+            assert!(ended.is_ok(), "{traffic:?}");
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! `--faucet`, through the `faucet` command of another user and through the form.
+
+use std::thread;
+
+use test_support::cli::{DataDir, Node};
+
+use super::development::RECIPIENT;
+
+fn address() -> String {
+    DataDir::new().new_address()
+}
+
+fn explorer(node: &Node) -> &str {
+    node.summary["explorer"].as_str().unwrap()
+}
+
+#[test]
+fn faucet_is_off_by_default_and_says_when_it_is_empty() {
+    let (datadir, to) = (DataDir::new(), address());
+    let request = || datadir.run(&["faucet", &to]);
+    request().fails(1, &["--url", "--chain regtest"]);
+    let node = datadir.up(&["--no-mine"]);
+    request().fails(1, &["404", "has no faucet"]);
+    assert!(!node.page("").contains("Faucet"));
+    drop(node);
+
+    let _node = datadir.up(&["--no-mine", "--faucet", "100"]);
+    request().fails(1, &["503", "faucet is empty"]);
+    datadir.run(&["mine", "2"]).ok();
+    assert!(request().ok().starts_with("Paid 1 to"));
+    let all = datadir.run(&["faucet", &to, "100"]);
+    all.fails(1, &["faucet is empty", "cannot pay 100"]);
+}
+
+#[test]
+fn faucet_limits_each_request_and_each_client_also_in_parallel() {
+    let (datadir, guest, to) = (DataDir::new(), DataDir::new(), address());
+    datadir.run(&["mine", "10"]).ok();
+    let node = datadir.up(&["--no-mine", "--faucet", "2"]);
+    let request = |to, amount| guest.run(&["faucet", "--url", explorer(&node), to, amount]);
+    // Failures do not count.
+    request(&to, "2.00000001").fails(1, &["400", "at most 2 per request"]);
+    request(RECIPIENT, "1").fails(1, &["400"]);
+    let paid: usize = thread::scope(|scope| {
+        let sixteen = || (0..16).filter(|_| request(&to, "2").status == 0).count();
+        let clients = [(); 4].map(|()| scope.spawn(sixteen));
+        clients.map(|client| client.join().unwrap()).iter().sum()
+    });
+    assert_eq!(paid, 60);
+    request(&to, "1").fails(1, &["429", "try again in"]);
+    datadir.run(&["mine", "1"]).ok();
+    assert_eq!(datadir.balance(&to), "120");
+    assert_eq!(guest.snapshot(), []);
+}
+
+#[test]
+fn form_leads_to_its_payment_and_only_the_explorer_may_submit_it() {
+    let (datadir, to) = (DataDir::new(), address());
+    datadir.run(&["mine", "2"]).ok();
+    let node = datadir.up(&["--no-mine", "--faucet", "2"]);
+    let own = explorer(&node).trim_end_matches('/');
+    let submit = |origin: &str, address: &str| {
+        let request = ureq::post(format!("{own}/faucet")).header("Origin", origin);
+        let request = request.config().proxy(None).http_status_as_error(false);
+        let form = [("address", address), ("amount", "1.5")];
+        let mut response = request.build().send_form(form).unwrap();
+        let page = response.body_mut().read_to_string().unwrap();
+        (response.status().as_u16(), page)
+    };
+    assert_eq!(submit("http://other.example", &to).0, 403);
+    let (status, page) = submit(own, "\"><b>");
+    assert!(status == 400 && page.contains(r#"value="&quot;&gt;&lt;b&gt;""#));
+    let (status, page) = submit(own, &format!(" {to} "));
+    let pending = datadir.json(&["rpc", "getrawmempool"]);
+    assert_eq!((status, pending.as_array().unwrap().len()), (200, 1));
+    assert!(page.contains(pending[0].as_str().unwrap()) && page.contains(&to));
+}
