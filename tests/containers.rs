@@ -68,6 +68,13 @@ fn compose_in_the_root_serves_a_fixed_link_and_an_application() {
     run_script("tests/containers/root.sh");
 }
 
+/// Plays a team's months with one network: a guest, the faucet, scaling, restarts and a backup.
+#[test]
+#[ignore = "`make test-containers` runs it"]
+fn team_shares_a_compose_network_and_restores_it() {
+    run_script("tests/containers/team.sh");
+}
+
 /// Runs the `docker run` command that docs/containers.md gives to users of macOS and Windows.
 #[test]
 #[ignore = "`make test-containers` runs it"]

@@ -19,11 +19,16 @@ image:
 imagePullSecrets: []
 
 # The text of a chain spec: --set-file chainSpec=mynet.toml. The default is files/lab.toml, whose
-# difficulty is fixed.
+# difficulty is fixed. `helm install` gives it a genesis block of its own, but `helm template` cannot.
 chainSpec: ""
 # Mean block interval, such as 500ms, 2s or 1m, on a chain with a fixed difficulty. The default is
 # the spec's target_spacing.
 blockTime: ""
+
+# The IPv4 address of one of the cluster's machines. With it, colleagues reach P2P, the explorer, Esplora
+# and the faucet through node ports, which consist of portPrefix and the digit 7 or 9.
+lanAddress: ""
+portPrefix: 3065
 
 # Makes the network private: nodes without its pre-shared key cannot connect.
 networkKey:

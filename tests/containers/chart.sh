@@ -132,7 +132,8 @@ test_installed_names() {
     for release in quarry lab; do
         load $release "$chart" --set networkKey.enabled=true
         holds "the release $release has its names" 'names == (["ConfigMap/N", "Deployment/N-dashboard",
-            "Secret/N-credentials", "Secret/N-network-key", "Service/N", "Service/N-dashboard", "StatefulSet/N"]
+            "Secret/N-credentials", "Secret/N-network-key", "Service/N", "Service/N-dashboard", "Service/N-entrance",
+            "StatefulSet/N"]
             | map(sub("/N"; "/'$release'")))'
         holds "and its immutable fields" '"'$release'" as $name
             | {"app.kubernetes.io/name": "quarry", "app.kubernetes.io/instance": $name} as $labels
@@ -144,7 +145,7 @@ test_installed_names() {
     # `helm upgrade --reuse-values` gives the templates none of the values that an older chart lacked.
     local secrets=(--set credentials.existingSecret=own)
     cp -R "$chart" older
-    grep -vE '^(fullnameOverride|clusterDomain|podSecurityContext|securityContext):' "$chart/values.yaml" > older/values.yaml
+    grep -vE '^(fullnameOverride|clusterDomain|lanAddress|portPrefix|podSecurityContext|securityContext):' "$chart/values.yaml" > older/values.yaml
     render "${secrets[@]}" > expected.yaml
     check "the optional values have their defaults in the templates" \
         cmp expected.yaml <(helm template quarry older "${secrets[@]}")
@@ -203,16 +204,29 @@ test_variables() {
         'variables | (map(.name) | distinct), (.[].value | endswith("own"))'
 }
 
+test_entrance() {
+    load net "$chart"
+    holds "by default no Service leads out of the cluster" '.[] | select(.kind == "Service").spec.type == null'
+    holds "the entrance leads to the first pod" \
+        '.[] | select(.metadata.name == "net-entrance").spec.selector == {"statefulset.kubernetes.io/pod-name": "net-1"}'
+    holds "a rendering that cannot see the volumes keeps their genesis block" \
+        'the("ConfigMap").data["chain.toml"] | contains("message = \"Quarry lab\"")'
+    load net "$chart" --set lanAddress=192.0.2.7
+    holds "lanAddress opens P2P and the explorer, but not RPC" \
+        '[.[] | select(.spec.type == "NodePort").spec.ports[] | [.port, .nodePort]] == [[7667, 30657], [7669, 30659]]'
+}
+
 test_host_names() {
     load net "$chart" --namespace lab --set clusterDomain=k8s.example,env.QUARRY_ALLOW_HOST=own.example
     local forms='("", ".lab", ".lab.svc", ".lab.svc.k8s.example", ".lab.svc.k8s.example.")'
     holds "a node accepts the Service's names, its own and the user's" '
-        [("net", "net-$(ORDINAL).net") + '"$forms"', "net-$(ORDINAL)", "own.example"] as $expected
+        [("net", "net-$(ORDINAL).net", "net-entrance") + '"$forms"', "net-$(ORDINAL)", "own.example"] as $expected
         | variable("QUARRY_ALLOW_HOST").value | split(",") | sort == ($expected | sort)'
     holds "the dashboard accepts its Service's names" '["net-dashboard" + '"$forms"'] as $expected
         | the("Deployment").spec.template.spec.containers[0].args | any(. == "--allow-host=" + ($expected | join(",")))'
 }
 
+test_entrance
 test_files
 test_chain_specs
 test_invalid_values

@@ -172,10 +172,34 @@ test_new_key_without_dashboard() {
 }
 
 test_node_without_key() {
-    local keyless=("$quarry" --datadir "$scratch/keyless" --chain "$chart/files/lab.toml")
+    local keyless=("$quarry" --datadir "$scratch/keyless" --chain "$scratch/own.toml")
+    node 1 chain show > "$scratch/own.toml"
     quietly "${keyless[@]}" up --detach --no-mine --no-mdns --peer "$(pod_field quarry-1 .status.podIP)"
     wait_for "a node without the key cannot connect" prints 'the handshake failed' "${keyless[@]}" rpc getnetworkinfo
     quietly "${keyless[@]}" stop
+}
+
+genesis() { kubectl exec "$1-1" -- quarry rpc getblockhash 0; }
+
+test_own_genesis() {
+    local own shared install=(helm install own "$chart" --set "nodes=1,dashboard.enabled=false,image.tag=${IMAGE#*:}")
+    shared=$("$quarry" --datadir "$scratch/data" --chain "$chart/files/lab.toml" --json chain show | jq -r .genesis)
+    quietly "${install[@]}"
+    wait_for "another installation is ready" rolled_out own 1
+    own=$(genesis own)
+    check "each has a genesis block of its own" \
+        test "$(printf '%s\n' "$shared" "$own" "$(genesis quarry)" | sort -u | wc -l)" = 3
+    wait_for "its entrance leads to a faucet that pays" kubectl exec quarry-2 -- quarry faucet --url \
+        "$(kubectl get endpoints own-entrance --output 'jsonpath={..ip}'):7669" 1111111111111111111114oLvT2
+    quietly helm uninstall own --wait
+    quietly "${install[@]}"
+    wait_for "installed again, it is ready" rolled_out own 1
+    check "with the chain of its volume" test "$(genesis own)" = "$own"
+    quietly helm uninstall own --wait
+
+    kubectl annotate pvc data-own-1 quarry/genesis- > /dev/null
+    check "a volume without the annotation keeps the shared genesis block" \
+        prints 'nonce = 14256' "${install[@]}" --dry-run=server
 }
 
 test_second_installation() {
@@ -254,7 +278,7 @@ trap finish EXIT
 
 if [ "$place" = --in-cluster ]; then
     for step in test_install test_deleted_pod test_scaling test_new_key_without_dashboard \
-        test_node_without_key test_second_installation test_dependency; do
+        test_node_without_key test_own_genesis test_second_installation test_dependency; do
         $step
         check "no container has crashed" no_restarts
     done

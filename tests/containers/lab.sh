@@ -149,8 +149,8 @@ pause='{"action":"mining","on":false}'
 export QUARRY_ALLOW_HOST=own.example
 up 5
 check "the lab links five nodes" eventually is_mesh_of 5
-check "only the dashboard, RPC and the explorers are published, on loopback" \
-    test "$(published_ports)" = "7660/tcp -> 127.0.0.1,7668/tcp -> 127.0.0.1,7669/tcp -> 127.0.0.1"
+check "all ports are published on loopback" \
+    test "$(published_ports)" = "7660/tcp -> 127.0.0.1,7667/tcp -> 127.0.0.1,7668/tcp -> 127.0.0.1,7669/tcp -> 127.0.0.1"
 check "the dashboard is served" http --fail --output /dev/null "$dashboard/"
 check "the dashboard accepts its host names" accepts_its_names lab 7660
 check "and so does an explorer" accepts_its_names node 7669

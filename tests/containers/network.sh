@@ -51,7 +51,7 @@ find_containers() {
     ids=()
     for ((i = 1; i <= nodes; i++)); do
         ids[i]=$(docker ps --quiet --filter "label=com.docker.compose.project=$COMPOSE_PROJECT_NAME" \
-            --filter "label=com.docker.compose.container-number=$i")
+            --filter label=com.docker.compose.service=node --filter "label=com.docker.compose.container-number=$i")
     done
 }
 

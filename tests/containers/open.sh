@@ -106,8 +106,10 @@ test_guests() {
     start_guest --no-mine --no-mdns --join "$(node 1 status | awk '/^Invitation/ { print $2 }')"
     check "another container joins by invitation" eventually keeps "$guest"
     stop_guest
-    start_guest
-    check "a default node joins by mDNS" eventually keeps "$guest"
+    node 1 chain show > "$scratch/own.toml"
+    quietly docker run --detach --name "$guest" --network "$network" --env QUARRY_CHAIN=/own.toml \
+        --volume "$scratch/own.toml:/own.toml:ro" "$QUARRY_IMAGE" up
+    check "a node with the chain spec joins by mDNS" eventually keeps "$guest"
     check "and then mines" eventually is_mining "$guest"
     check "which keeps the chain" keeps "$(container node 1)"
     quietly lab cut 1,2

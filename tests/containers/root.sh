@@ -66,8 +66,9 @@ finish() {
 trap finish EXIT
 quietly compose down --volumes # after an interrupted run
 
-check "Compose finds this project" test "$(compose config --services | sort | paste -s -d ,)" = lab,node
-check "the two files in deploy give the same ports" prints 7650 compose -f deploy/compose.yaml -f deploy/compose.root.yaml config
+check "Compose finds this project" test "$(compose config --services | sort | paste -s -d ,)" = entrance,lab,node
+echo 'services: {node: {labels: [overridden]}}' > compose.override.yaml
+check "and its override" prints overridden compose config
 QUARRY_MINING_ADDRESS=$nobody check "three nodes start" up
 first=$(link)
 check "the printed link controls the lab" quietly http --header "Authorization: Bearer ${first#*token=}" \

@@ -47,3 +47,8 @@ StatefulSet is already installed under it. In a dependency, .Chart.Name is the a
 {{ .existingSecret | default (ternary (printf "%s-network-key" (include "quarry.name" $)) "" .enabled) }}
 {{- end }}
 {{- end }}
+
+{{/* The ports on the LAN without their last digit. */}}
+{{- define "quarry.portPrefix" -}}
+{{ .Values.portPrefix | default 3065 | int }}
+{{- end }}

@@ -102,6 +102,10 @@ spec:
       kind: PersistentVolumeClaim
       metadata:
         name: data
+        {{- with include "quarry.genesisId" . }}
+        annotations:
+          quarry/genesis: {{ quote . }}
+        {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.storage.className }}
