@@ -30,6 +30,11 @@ fn faucet_is_off_by_default_and_says_when_it_is_empty() {
     assert!(request().ok().starts_with("Paid 1 to"));
     let all = datadir.run(&["faucet", &to, "100"]);
     all.fails(1, &["faucet is empty", "cannot pay 100"]);
+
+    // Each reward can start a chain of 25 payments.
+    let mut results = (0..60).map(|_| datadir.run(&["faucet", &to, "0.01"]));
+    let rejected = results.find(|run| run.status != 0).unwrap();
+    rejected.fails(1, &["after the next block"]);
 }
 
 #[test]

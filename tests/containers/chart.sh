@@ -211,7 +211,9 @@ test_entrance() {
         '.[] | select(.metadata.name == "net-entrance").spec.selector == {"statefulset.kubernetes.io/pod-name": "net-1"}'
     holds "a rendering that cannot see the volumes keeps their genesis block" \
         'the("ConfigMap").data["chain.toml"] | contains("message = \"Quarry lab\"")'
-    load net "$chart" --set lanAddress=192.0.2.7
+    rejects 'genesis block' --set lanAddress=192.0.2.7
+    quietly "$quarry" --datadir own init-blockchain --address 1111111111111111111114oLvT2
+    load net "$chart" --set lanAddress=192.0.2.7 --set-file chainSpec=own/network.toml
     holds "lanAddress opens P2P and the explorer, but not RPC" \
         '[.[] | select(.spec.type == "NodePort").spec.ports[] | [.port, .nodePort]] == [[7667, 30657], [7669, 30659]]'
 }

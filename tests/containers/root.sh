@@ -109,4 +109,13 @@ check "and stay on that chain, without mining" prints "$tip" compose exec -T nod
 
 echo QUARRY_DASHBOARD_PORT=7651 > deploy/.env
 check "deploy/.env changes the port of the running dashboard" prints :7651/ deploy/network --no-build
+
+cat > compose.override.yaml << END
+services: {app: {image: "$QUARRY_IMAGE", command: [--version], volumes: ["app:/app"]}}
+volumes: {app: {}}
+END
+quietly compose run --rm app
+quietly deploy/network --down --volumes
+check "deleting the network keeps the volume of the user's service" \
+    test "$(docker volume ls --quiet --filter "name=${COMPOSE_PROJECT_NAME}_")" = "${COMPOSE_PROJECT_NAME}_app"
 say passed

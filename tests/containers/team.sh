@@ -167,12 +167,15 @@ test_backup() {
 }
 
 test_other_volumes() {
+    local chain
     destroy
     QUARRY_MINING_ADDRESS=$nobody start --num-nodes 1
     check "a new volume has another network" test "${before/$invitation/}" = "$before"
     confirm
     check "a mining address leaves its faucet empty" fails_with 'faucet is empty' request_coins
-    QUARRY_CHAIN=dev check "dev is not opened to the LAN" fails_with own.toml network --num-nodes 1
+    for chain in dev regtest; do
+        QUARRY_CHAIN=$chain check "$chain is not opened to the LAN" fails_with own.toml network --num-nodes 1
+    done
     check "and the volume has not stored it" prints "$invitation" network --num-nodes 1
 }
 

@@ -14,6 +14,10 @@
 {{- fail "chainSpec has no valid target_spacing or genesis.bits: write the output of `quarry chain show` to a file, and pass --set-file chainSpec=FILE" }}
 {{- end }}
 
+{{- if and .Values.lanAddress (not .Values.chainSpec) (not (include "quarry.genesisId" .)) }}
+{{- fail "lanAddress needs a genesis block of this network's own, or a guest's chain could replace it: use `helm install` with a new release name, or create a chain with `quarry init-blockchain`, and pass --set-file chainSpec=FILE" }}
+{{- end }}
+
 {{- if .Values.blockTime }}
 {{- if ne (include "quarry.chainField" (list . "rule")) "fixed" }}
 {{- fail "blockTime needs a chain with a fixed difficulty: this chainSpec adjusts its difficulty to its own target_spacing" }}

@@ -27,6 +27,8 @@ pub(crate) enum Unpaid {
     Empty,
     /// The node is catching up with its network.
     Behind,
+    /// Its coins are at the end of chains of unconfirmed payments.
+    Unconfirmed,
     /// Any other reason, whose text is not for other machines.
     Failed(String),
 }
@@ -111,6 +113,10 @@ impl Faucet {
             lock(&self.recent).0.retain(|it| *it != (now, client));
             let message = match unpaid {
                 Unpaid::Behind => return RequestError::unavailable("The faucet's node is syncing"),
+                Unpaid::Unconfirmed => {
+                    "The faucet has too many unconfirmed payments; try again after the next block."
+                        .to_owned()
+                }
                 Unpaid::Empty => format!(
                     "The faucet is empty: it cannot pay {amount} now. It fills when its node's \
                      default wallet gets a block reward or a payment."

@@ -7,6 +7,8 @@ use std::future::pending;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::http::{HeaderValue, Request};
@@ -21,10 +23,14 @@ use tokio::time::{sleep, timeout};
 use tokio_io_timeout::TimeoutWriter;
 
 use super::locality::FORWARDED_FOR;
-use super::serve::{ACCEPT_PAUSE, HEADER_TIMEOUT, WRITE_TIMEOUT};
+use super::serve::{ACCEPT_PAUSE, HEADER_TIMEOUT, WRITE_TIMEOUT, reject_connection};
 
 /// Time that the server has to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Response sent, best effort, while the server cannot be reached.
+const UNAVAILABLE: &[u8] =
+    b"HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: 24\r\n\
+Connection: close\r\n\r\nthe node is not running\n";
 
 /// What a forwarded connection carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +48,8 @@ pub async fn forward(
     traffic: Traffic,
     locate: impl Fn() -> io::Result<SocketAddr> + Clone + Send + 'static,
 ) {
+    // Clients retry, so an outage is logged only once.
+    let is_reachable = Arc::new(AtomicBool::new(true));
     loop {
         let (client, from) = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -51,16 +59,25 @@ pub async fn forward(
                 continue;
             }
         };
-        let locate = locate.clone();
+        let (locate, is_reachable) = (locate.clone(), Arc::clone(&is_reachable));
         tokio::spawn(async move {
             let connect = async { TcpStream::connect(spawn_blocking(locate).await??).await };
             let connected = timeout(CONNECT_TIMEOUT, connect).await;
-            match (connected.unwrap_or_else(|late| Err(late.into())), traffic) {
+            let connected = connected.unwrap_or_else(|late| Err(late.into()));
+            let was_reachable = is_reachable.swap(connected.is_ok(), Ordering::Relaxed);
+            match (connected, traffic) {
                 (Ok(server), Traffic::Bytes) => bytes(stream(client), stream(server)).await,
                 (Ok(server), Traffic::Http) => {
                     requests(stream(client), stream(server), from.ip()).await;
                 }
-                (Err(error), _) => log::warn!(%error, "cannot forward a connection"),
+                (Err(error), _) => {
+                    if was_reachable {
+                        log::warn!(%error, "cannot forward connections");
+                    }
+                    if traffic == Traffic::Http {
+                        reject_connection(client, UNAVAILABLE);
+                    }
+                }
             }
         });
     }
@@ -173,6 +190,18 @@ mod tests {
             assert!(responses.contains(&format!("[{client:?}] first")));
             assert!(responses.ends_with(&format!("[{client:?}] {large}")));
         }
+    }
+
+    #[tokio::test]
+    async fn client_learns_that_the_server_is_down() {
+        let (listener, entrance) = listen().await;
+        let down = || Err(io::Error::other("down"));
+        tokio::spawn(forward(listener, Traffic::Http, down));
+        let mut stream = TcpStream::connect(entrance).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        assert!(head.contains(" 503 ") && head.contains(&format!("Length: {}", body.len())));
     }
 
     #[tokio::test]
