@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from queue import Queue
 from threading import Thread
 
-# Relays connect from this address, so that a firewall can tell them from nodes.
+# Relays connect from this address, so that a firewall can distinguish them from nodes.
 SOURCE = "127.0.0.2"
 CHUNK_BYTES = 1 << 16
 # Chunks in flight in one direction. More make the sender wait.

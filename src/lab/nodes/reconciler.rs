@@ -128,8 +128,8 @@ impl Reconciler {
             .map_or(Ok(result), Err)
     }
 
-    /// Returns the shares that the nodes mine with, and logs a change. An attached lab cannot tell a
-    /// failed node from a removed one, so the others take over its share until it returns.
+    /// Returns the shares that the nodes mine with, and logs a change. To an attached lab, a failed
+    /// node looks like a removed one, so the others take over its share until it returns.
     fn shares_in_effect(&self, desired: &DesiredState) -> Vec<f64> {
         let (cluster, mut shares) = (&self.cluster, desired.shares.clone());
         if !cluster.is_attached || cluster.has_scenario {

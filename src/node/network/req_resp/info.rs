@@ -28,7 +28,7 @@ const PACED: &str = "# paced\n";
 pub(crate) type Behaviour = request_response::Behaviour<Codec>;
 pub(crate) type Event = request_response::Event<(), Info>;
 
-/// What a node tells anyone who connects.
+/// What a node reports to anyone who connects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Info {
     /// The Unix time of its clock.

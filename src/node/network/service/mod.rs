@@ -559,7 +559,7 @@ impl Service {
             TaskResult::Snapshot(snapshot) => self.sync.on_snapshot(ctx, snapshot),
             TaskResult::Validated(event) => {
                 log_validated(&event);
-                // Our peers cannot tell that we have caught up, nor that we can now serve the blocks.
+                // Our peers do not know that we have caught up, nor that we can now serve the blocks.
                 if matches!(event, SyncEvent::BlocksValidated { .. }) {
                     status_exchange::report_tip(ctx, None, &[]);
                 }

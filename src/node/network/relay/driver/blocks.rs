@@ -87,7 +87,7 @@ impl BlockRelay {
         self.recipients.push_front((hash, mesh));
     }
 
-    /// The peers that gossip has told of a new tip. It tells none if the block becomes our tip again.
+    /// The peers that gossip has sent a new tip to. If the block becomes our tip again, it is not resent.
     pub(crate) fn take_recipients(&mut self, tip: &BlockHash) -> Vec<PeerId> {
         let mut all = Vec::new();
         self.recipients.retain_mut(|(hash, peers)| {
