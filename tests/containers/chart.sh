@@ -212,6 +212,9 @@ test_entrance() {
     holds "a rendering that cannot see the volumes keeps their genesis block" \
         'the("ConfigMap").data["chain.toml"] | contains("message = \"Quarry lab\"")'
     rejects 'genesis block' --set lanAddress=192.0.2.7
+    "$quarry" --chain dev chain show > dev.toml
+    rejects 'genesis block' --set lanAddress=192.0.2.7 --set-file chainSpec=dev.toml
+    rejects 'genesis block' --set lanAddress=192.0.2.7 --set-file "chainSpec=$chart/files/lab.toml"
     quietly "$quarry" --datadir own init-blockchain --address 1111111111111111111114oLvT2
     load net "$chart" --set lanAddress=192.0.2.7 --set-file chainSpec=own/network.toml
     holds "lanAddress opens P2P and the explorer, but not RPC" \

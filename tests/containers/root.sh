@@ -110,12 +110,13 @@ check "and stay on that chain, without mining" prints "$tip" compose exec -T nod
 echo QUARRY_DASHBOARD_PORT=7651 > deploy/.env
 check "deploy/.env changes the port of the running dashboard" prints :7651/ deploy/network --no-build
 
+quietly deploy/network --down --volumes
 cat > compose.override.yaml << END
 services: {app: {image: "$QUARRY_IMAGE", command: [--version], volumes: ["app:/app"]}}
-volumes: {app: {}}
+volumes: {app: {}, data: {name: ${COMPOSE_PROJECT_NAME}_renamed}}
 END
 quietly compose run --rm app
 quietly deploy/network --down --volumes
-check "deleting the network keeps the volume of the user's service" \
+check "deleting the network deletes its renamed volume, and keeps that of the user's service" \
     test "$(docker volume ls --quiet --filter "name=${COMPOSE_PROJECT_NAME}_")" = "${COMPOSE_PROJECT_NAME}_app"
 say passed

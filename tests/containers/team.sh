@@ -145,9 +145,12 @@ test_backup() {
     local tip height backup=$scratch/team.tar.gz
     height=$(($(rpc getblockcount) - 2))
     tip=$(rpc getblockhash $height)
+    quietly docker stop "$(compose ps -q node | tail -n 1)"
     check "one command saves the network" quietly "$root/deploy/network" --backup "$backup"
     check "in a private file" is 600 stat --format %a "$backup"
     check "the network goes on" eventually is 4 shop_balance
+    quietly compose stop node
+    check "RPC says when its node is down" fails_with 'not running' http "$rpc"
     check "a backup is not overwritten" fails_with exists "$root/deploy/network" --backup "$backup"
     check "nor is a network" fails_with 'has data' network --restore "$backup"
     # The guest must not be what brings the chain back.
@@ -156,7 +159,7 @@ test_backup() {
     head -c 9000 "$backup" > "$scratch/part.tar.gz"
     check "a part of a backup is rejected" fails_with 'nothing was restored' network --restore "$scratch/part.tar.gz"
     check "one command restores the whole" start --restore "$backup"
-    check "with its nodes" prints "4 node(s)" cat "$scratch/printed"
+    check "with its nodes, of which one was stopped" prints "4 node(s)" cat "$scratch/printed"
     check "its addresses and its token" test "$addresses" = "$before"
     check "its password and its chain" is "$tip" rpc getblockhash $height
     check "its wallets" eventually is 4 shop_balance

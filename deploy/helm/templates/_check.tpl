@@ -14,7 +14,8 @@
 {{- fail "chainSpec has no valid target_spacing or genesis.bits: write the output of `quarry chain show` to a file, and pass --set-file chainSpec=FILE" }}
 {{- end }}
 
-{{- if and .Values.lanAddress (not .Values.chainSpec) (not (include "quarry.genesisId" .)) }}
+{{- $isPublic := include "quarry.chainSpec" . | regexMatch `message\s*=\s*["'](Quarry dev network|Quarry lab["']|The Times 03/Jan/2009)` }}
+{{- if and .Values.lanAddress $isPublic }}
 {{- fail "lanAddress needs a genesis block of this network's own, or a guest's chain could replace it: use `helm install` with a new release name, or create a chain with `quarry init-blockchain`, and pass --set-file chainSpec=FILE" }}
 {{- end }}
 

@@ -11,10 +11,10 @@ use tokio::net::TcpListener;
 use crate::cli::error::{CliResult, Context as _};
 use crate::cli::foreground::run_with_workers;
 
-/// P2P, RPC and the explorer, whose faucet needs to know its clients.
+/// P2P, RPC and the explorer.
 const PORTS: [(u16, Traffic); 3] = [
     (7667, Traffic::Bytes),
-    (7668, Traffic::Bytes),
+    (7668, Traffic::Http),
     (7669, Traffic::Http),
 ];
 
