@@ -8,8 +8,8 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Transaction, Txid};
 use quarry_node::mempool::TxSource;
 use quarry_node::wire::{
-    BlockGossip, CompactBlock, MempoolPage, Request, Response, Status, decode_transaction_batch,
-    encode_transaction_batch,
+    BlockGossip, CompactBlock, MempoolPage, MempoolRequest, Request, Response, Status,
+    decode_transaction_batch, encode_transaction_batch,
 };
 use test_support::block::{signed, to_us};
 use test_support::node::{Node, OwnCoin, agree, all_hold, holds_within, pay, spec, until};
@@ -50,10 +50,14 @@ async fn subscribe(node: &Node, responder: Responder) -> MockPeer {
 
 /// Like [`honest`], for a peer that is not a basic peer.
 fn with_digest(node: &Node) -> Responder {
+    with_this_digest(node, 0)
+}
+
+fn with_this_digest(node: &Node, digest: u64) -> Responder {
     let (chain, serve) = (node.chain.reader().clone(), honest(node.chain.reader()));
     Arc::new(move |request| match request {
         Request::Status(_) => Some(Response::Status(Status {
-            mempool_digest: Some(0),
+            mempool_digest: Some(digest),
             ..status(&chain)
         })),
         other => serve(other),
@@ -221,13 +225,14 @@ async fn gossiped_tip_is_reported_only_to_a_basic_peer() {
     node.stop().await;
 }
 
-/// On a slow link, the announcement would wait for the transactions.
+/// On a slow link, the announcement would wait for the transactions, and the digests differ by them.
 #[tokio::test(flavor = "multi_thread")]
-async fn tip_behind_many_transactions_is_also_reported() {
+async fn tip_behind_many_transactions_is_also_reported_and_they_are_not_compared() {
     let node = start(&[]).await;
     let coins = node.mine_coins(0, 4).await;
-    let peer = subscribe(&node, with_digest(&node)).await;
-    settle().await;
+    let peer = subscribe(&node, with_this_digest(&node, 1)).await;
+    // Ages are whole seconds, and at most that of the connection.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     for coin in coins {
         let large = signed(coin.outpoint, vec![to_us(coin.value / 2_500 - 100); 2_500]);
         let accepted = node.mempool.submit(large, TxSource::Local).await;
@@ -237,6 +242,14 @@ async fn tip_behind_many_transactions_is_also_reported() {
     let has_tip = |it: &Request| matches!(it, Request::Status(status) if status.best_hash == tip);
     let is_reported = async || peer.received(|it| it.requests.iter().any(has_tip));
     assert!(holds_within(BEFORE_THE_POLL, is_reported).await);
+    let skips_recent = |request: &Request| match request {
+        Request::Mempool(MempoolRequest::Ids(_, filter)) => filter.min_age > 0,
+        _ => false,
+    };
+    until("a comparison leaves them out", || {
+        requests(&peer, skips_recent) > 0
+    })
+    .await;
     node.stop().await;
 }
 

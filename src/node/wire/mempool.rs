@@ -34,7 +34,7 @@ pub struct MempoolFilter {
     /// In sat/kvB.
     pub(crate) min_fee_rate: u64,
     /// Seconds since a transaction entered the responder's mempool.
-    pub(crate) min_age: u32,
+    pub min_age: u32,
     /// In seconds.
     pub(crate) max_age: u32,
 }

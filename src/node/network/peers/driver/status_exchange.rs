@@ -29,7 +29,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Time for the mempool to take back the transactions of disconnected blocks.
 const REORG_DELAY: Duration = Duration::from_secs(1);
 /// Time for an announcement to pass the transactions before it, after which a status overtakes them.
-const BACKLOG_DELAY: Duration = Duration::from_secs(2);
+const BACKLOG_DELAY: Duration = Duration::from_millis(250);
 /// How long we lack an announced block before we look for other peers that have it.
 const SEARCH_DELAY: Duration = Duration::from_secs(1);
 /// A peer that is at most so many blocks behind can connect the tip that we gossip to it.

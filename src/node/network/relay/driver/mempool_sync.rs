@@ -80,8 +80,9 @@ impl MempoolSyncDriver {
             return ctx.send_request(id, request, Outgoing::Mempool(key));
         }
         // On a slow link, recent transactions may still be queued for us, but none that the peer
-        // had before it connected.
-        let min_age = if !has_gap && relay.is_receiving(now) {
+        // had before it connected. If ours are queued, the peer would list all that it has of them.
+        let is_busy = relay.is_receiving(now) || ctx.swarm.behaviour().gossip.may_have_backlog();
+        let min_age = if !has_gap && is_busy {
             self.schedule.retry(now, key);
             QUEUE_TIME.min(now.saturating_sub(peer.since().unwrap_or_default()))
         } else {
