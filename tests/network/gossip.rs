@@ -60,6 +60,7 @@ fn with_this_digest(node: &Node, digest: u64) -> Responder {
             mempool_digest: Some(digest),
             ..status(&chain)
         })),
+        Request::Mempool(_) => Some(Response::Mempool(MempoolPage::default())),
         other => serve(other),
     })
 }

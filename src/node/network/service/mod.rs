@@ -668,7 +668,9 @@ impl Service {
                     txid,
                     relay: true,
                     ..
-                }) => self.transactions.on_added(txid, Arc::clone(tx)),
+                }) => self
+                    .transactions
+                    .on_added(&mut self.ctx, txid, Arc::clone(tx)),
                 // Other transactions from peers were relayed with their batch, and peer events are
                 // our own.
                 NodeEvent::Mempool(MempoolEvent::Added { .. } | MempoolEvent::Removed { .. })

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
+use futures::{FutureExt, StreamExt};
 use hashlink::LinkedHashMap;
 use libp2p::PeerId;
 use libp2p::gossipsub::{MessageId, PublishError};
 use quarry_core::primitives::{Transaction, Txid};
 use quarry_core::util::{TokenBucket, log};
+use tokio::task::coop::unconstrained;
 
 use super::{count_ignored, ignore, report, tx_validation};
 use crate::network::context::{Context, Effect};
@@ -148,7 +150,17 @@ impl TransactionRelay {
     }
 
     /// Gossips a transaction that is local, or was an orphan.
-    pub(crate) fn on_added(&mut self, txid: &Txid, transaction: Arc<Transaction>) {
+    pub(crate) fn on_added(
+        &mut self,
+        ctx: &mut Context,
+        txid: &Txid,
+        transaction: Arc<Transaction>,
+    ) {
+        // The mempool has finished the batches with an orphan and its parents. The first names its
+        // source, and the others must leave before it.
+        while let Some(Some(batch)) = unconstrained(self.validations.next()).now_or_never() {
+            self.on_batch_validated(ctx, batch);
+        }
         let source = self.orphan_sources.remove(txid);
         self.outbox.add(transaction, source.as_slice());
     }
