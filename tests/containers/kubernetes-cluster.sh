@@ -4,7 +4,7 @@
 #     kubernetes-cluster.sh IMAGE COMMAND…
 #
 # The cluster has etcd, the API server, the controller manager, the scheduler, a kubelet with
-# containerd and the CNI bridge plugin, CoreDNS, and $VOLUMES (10) local volumes. It has no
+# containerd and the CNI bridge plugin, CoreDNS, and $VOLUMES (12) local volumes. It has no
 # kube-proxy, so only headless Services carry traffic. IMAGE is copied from Docker, and must contain
 # /bin/sleep. COMMAND finds kubectl and helm on its PATH, and $KUBECONFIG set.
 #
@@ -271,7 +271,7 @@ start_daemons() {
 # not apply it to `hostPath` volumes.
 create_volumes() {
     local i
-    for ((i = 0; i < ${VOLUMES:-10}; i++)); do
+    for ((i = 0; i < ${VOLUMES:-12}; i++)); do
         mkdir -p "volumes/$i"
         cat << END
 ---
