@@ -125,3 +125,6 @@ pub(super) const NETWORK_KEY: &str = "Examples:
 
 pub(super) const HEALTH: &str = "Example:
   quarry health";
+
+pub(super) const ENTRANCE: &str = "Example, as the Compose file runs it:
+  quarry entrance /data/node-1.host";

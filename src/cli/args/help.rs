@@ -30,6 +30,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "network-key",
             "health",
             "doctor",
+            "entrance",
         ],
     ),
     (

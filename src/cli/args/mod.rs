@@ -288,9 +288,13 @@ pub(crate) enum Command {
         #[arg(value_name = "DIR")]
         directory: PathBuf,
     },
-    /// Forward the ports of P2P, RPC and the explorer to the Compose replica that a file names
-    #[command(hide = true)]
-    Entrance { host_file: PathBuf },
+    /// Forward P2P, RPC and the explorer to one replica of a Compose network
+    #[command(after_help = examples::ENTRANCE)]
+    Entrance {
+        /// File with the replica's host name, which the replica locks while it runs
+        #[arg(value_name = "FILE")]
+        host_file: PathBuf,
+    },
 }
 
 /// The settings of a node, as flags of `up` and `network node`.

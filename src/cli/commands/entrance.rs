@@ -1,4 +1,4 @@
-//! The hidden `entrance` command: the service of the Compose file that leads to one replica.
+//! The `entrance` command: the service of the Compose file that leads to one replica.
 
 use std::fs::{File, TryLockError};
 use std::io;
