@@ -61,7 +61,7 @@ resources:
     cpu: 20m
     memory: 64Mi
 
-# Lets Prometheus discover each node's /metrics.
+# Lets Prometheus discover the /metrics of each node and of the dashboard.
 prometheus:
   annotations: true
 

@@ -173,17 +173,33 @@ def node_metrics(quarry: Quarry) -> str:
     listeners = [f"--{flag}=127.0.0.1:0" for flag in ("listen", "rpc-listen", "explorer-listen", "stratum-listen")]
     node = json.loads(quarry("up", "--detach", "--json", "--no-mdns", "--hash-rate=1k", *listeners))
     try:
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         text, deadline = "", time.monotonic() + TIMEOUT_SECONDS
         # This metric appears only when the miner has measured its hash rate.
         while "quarry_miner_expected_block_seconds" not in text:
             if time.monotonic() > deadline:
                 sys.exit("/metrics lacks quarry_miner_expected_block_seconds")
             time.sleep(0.1)
-            with opener.open(node["explorer"] + "metrics", timeout=TIMEOUT_SECONDS) as response:
-                text = response.read().decode()
+            text = scrape(node["explorer"])
     finally:
         quarry("stop")
+    return metrics_table(text)
+
+
+def lab_metrics(quarry: Quarry) -> str:
+    lab = json.loads(quarry("network", "--simulate", "--detach", "--json", "--dashboard-listen=127.0.0.1:0"))
+    try:
+        return metrics_table(scrape(lab["dashboard"]))
+    finally:
+        quarry("network", "down")
+
+
+def scrape(url: str) -> str:
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(url + "metrics", timeout=TIMEOUT_SECONDS) as response:
+        return str(response.read(), "utf-8")
+
+
+def metrics_table(text: str) -> str:
     metrics = sorted(re.findall(r"# HELP (\w+) (.*)\n# TYPE \w+ (\w+)", text))
     return table(("Metric", "Type", "Meaning"), ((f"`{name}`", kind, meaning) for name, meaning, kind in metrics))
 
@@ -226,7 +242,7 @@ def main() -> None:
         quarry = Quarry(arguments.binary.resolve(), Path(datadir))
         pages = {
             "commands.md": {"commands": "\n\n".join(Command(quarry).sections())},
-            "monitoring.md": {"node metrics": node_metrics(quarry)},
+            "monitoring.md": {"node metrics": node_metrics(quarry), "lab metrics": lab_metrics(quarry)},
             "results.md": result_columns(quarry),
             "scenarios.md": {"built-in scenarios": built_in_scenarios(quarry), "scenario keys": "\n\n".join(scenario_keys())},
         }

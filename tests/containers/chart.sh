@@ -66,6 +66,9 @@ test_files() {
     check "and so is its appVersion" grep -qxF "appVersion: \"$version\"" "$chart/Chart.yaml"
     load quarry "$chart"
     holds "and the image's tag, so that an upgrade replaces the image" "pods.containers[0].image == \"quarry:$version\""
+    holds "Prometheus finds the metrics of the nodes and of the lab" 'the("StatefulSet", "Deployment").spec.template
+        | .metadata.annotations as $notes | $notes["prometheus.io/scrape"] == "true", $notes["prometheus.io/path"] == "/metrics",
+        (.spec.containers[0].ports[] | select(.name == "explorer" or .name == "http") | "\(.containerPort)") == $notes["prometheus.io/port"]'
     load quarry "$chart" --set image.tag=latest
     holds "the default tag of 0.6.0 still works" 'pods.containers[0].image == "quarry:latest"'
 }

@@ -31,6 +31,9 @@ spec:
       labels:
         {{- include "quarry.selector" $component | nindent 8 }}
         {{- include "quarry.networkLabel" . | nindent 8 }}
+      {{- if .Values.prometheus.annotations }}
+      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "7660", prometheus.io/path: /metrics}
+      {{- end }}
     spec:
       {{- include "quarry.pod" . | nindent 6 }}
       containers:

@@ -1,24 +1,31 @@
 //! `/metrics`, in the Prometheus text exposition format.
 
-use std::fmt::{Display, Write};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use axum::extract::State;
-use axum::http::header::CONTENT_TYPE;
-use axum::response::{IntoResponse, Response};
 use quarry_core::primitives::unix_now;
+use quarry_core::util::build::VERSION;
 
 use super::health::why_not_ready;
 use super::site::Site;
+use crate::http::MetricsPage;
 use crate::miner::StratumInfo;
 use crate::network::NetworkStatus;
 
-pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
+pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
     let mempool = site.context.mempool.info().await;
     let reader = site.reader();
     let (tip, best) = (reader.tip(), reader.best_header());
-    let mut page = Page::default();
+    let mut page = MetricsPage::default();
+    page.labelled(
+        "gauge",
+        "quarry_node_info",
+        "Always 1, with the node's `name`, `version` and `chain`.",
+        ["name", "version", "chain"],
+        [([&*site.node_name(), VERSION, &reader.spec().name], 1)],
+    );
     page.gauge(
         "quarry_chain_height",
         "Height of the active chain tip.",
@@ -85,6 +92,16 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
         );
     }
     if let Some(network) = &site.context.network {
+        // Only the names are public, and several conditions can share one.
+        let conditions = network.conditions(reader).into_iter();
+        let names: BTreeSet<_> = conditions.map(|condition| condition.name).collect();
+        page.labelled(
+            "gauge",
+            "quarry_node_condition",
+            "1 for each `condition` that the node has now. The others have no sample.",
+            ["condition"],
+            names.iter().map(|name| ([name], 1)),
+        );
         let status = network.status().borrow().clone();
         page.gauge("quarry_network_peers", "Connected peers.", status.peers);
         page.gauge(
@@ -156,33 +173,29 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
         "Seconds since startup.",
         site.context.started.elapsed().as_secs(),
     );
-    (
-        [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
-        page.text,
-    )
-        .into_response()
+    page
 }
 
-fn network_metrics(page: &mut Page, network: &NetworkStatus) {
+fn network_metrics(page: &mut MetricsPage, network: &NetworkStatus) {
     let metrics = &network.metrics;
     page.labelled(
         "gauge",
         "quarry_network_peers_by_direction",
         "Connected peers, by connection direction.",
-        "direction",
-        &[
-            ("inbound", network.inbound),
-            ("outbound", network.peers.saturating_sub(network.inbound)),
+        ["direction"],
+        [
+            (["inbound"], network.inbound),
+            (["outbound"], network.peers.saturating_sub(network.inbound)),
         ],
     );
     page.labelled(
         "gauge",
         "quarry_network_mesh_peers",
         "Peers in the gossipsub mesh, by topic.",
-        "topic",
-        &[
-            ("blocks", metrics.mesh_blocks),
-            ("txs", metrics.mesh_transactions),
+        ["topic"],
+        [
+            (["blocks"], metrics.mesh_blocks),
+            (["txs"], metrics.mesh_transactions),
         ],
     );
     page.counter(
@@ -200,15 +213,15 @@ fn network_metrics(page: &mut Page, network: &NetworkStatus) {
         "counter",
         "quarry_network_bytes_total",
         "Bytes transferred on peer streams since startup, by direction.",
-        "direction",
-        &[
-            ("received", metrics.bytes.received),
-            ("sent", metrics.bytes.sent),
+        ["direction"],
+        [
+            (["received"], metrics.bytes.received),
+            (["sent"], metrics.bytes.sent),
         ],
     );
 }
 
-fn external_miners(page: &mut Page, stratum: &StratumInfo) {
+fn external_miners(page: &mut MetricsPage, stratum: &StratumInfo) {
     page.gauge(
         "quarry_stratum_connections",
         "Open Stratum connections.",
@@ -249,43 +262,4 @@ fn external_miners(page: &mut Page, stratum: &StratumInfo) {
         "Stale blocks found by Stratum workers.",
         stratum.stale_blocks,
     );
-}
-
-#[derive(Default)]
-struct Page {
-    text: String,
-}
-
-impl Page {
-    fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
-        self.metric("gauge", name, help, value);
-    }
-
-    fn counter(&mut self, name: &str, help: &str, value: impl Display) {
-        self.metric("counter", name, help, value);
-    }
-
-    /// Writes a metric with one sample per value of `label`.
-    fn labelled<V: Display>(
-        &mut self,
-        kind: &str,
-        name: &str,
-        help: &str,
-        label: &str,
-        values: &[(&str, V)],
-    ) {
-        // Writing to a string cannot fail.
-        let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
-        for (word, value) in values {
-            let _ = writeln!(self.text, "{name}{{{label}=\"{word}\"}} {value}");
-        }
-    }
-
-    fn metric(&mut self, kind: &str, name: &str, help: &str, value: impl Display) {
-        // Writing to a string cannot fail.
-        let _ = writeln!(
-            self.text,
-            "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}"
-        );
-    }
 }
