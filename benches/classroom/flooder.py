@@ -22,7 +22,7 @@ class Flooder:
     def __init__(self, url: str, code: str, seat: Any) -> None:
         self.responses: Counter[str] = Counter()
         self._client = Client(url, "Bearer " + seat["token"], ADDRESS)
-        self._guest = Client(url, source=ADDRESS)
+        self._guest = Client(url, "Bearer " + code, ADDRESS)
         self._code, self._node = code, seat["node"]
         self._numbers = itertools.count(1)
         self._job = 0

@@ -35,6 +35,7 @@ const OWN: &[(&str, &str)] = embed!("assets/":
     "dashboard/class.css",
     "dashboard/details.js",
     "dashboard/event-list.js",
+    "dashboard/gate.js",
     "dashboard/graph-layout.js",
     "dashboard/group-table.js",
     "dashboard/header.js",

@@ -299,11 +299,17 @@ class Lab:
         """Returns the address of the student's page with the code, as the QR code has it."""
         return f"{self.url}join?code={self.classroom()['code']}"
 
+    def watch_url(self) -> str:
+        """Returns the address of a class's dashboard for someone who has only its code."""
+        return f"{self.url}#token={self.classroom()['code']}"
+
     def events(self, kind):
         """Returns the records of one type that the event log holds now."""
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         records = []
-        with direct.open(self.url + "api/events", timeout=TIMEOUT_SECONDS) as response:
+        headers = {"Authorization": f"Bearer {self.token}"}
+        request = urllib.request.Request(self.url + "api/events", headers=headers)
+        with direct.open(request, timeout=TIMEOUT_SECONDS) as response:
             for line in response:
                 if line.startswith(b"data:"):
                     records += json.loads(line[len("data:") :])

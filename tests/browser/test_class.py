@@ -3,11 +3,12 @@
 import csv
 import io
 import re
+from collections.abc import Callable
 
 import pytest
 from class_support import ScriptedStudent
-from harness import FIND_TIMEOUT_MS, load, wait_until
-from playwright.sync_api import expect
+from harness import FIND_TIMEOUT_MS, Quarry, free_port, load, wait_until
+from playwright.sync_api import Page, expect
 
 NAMES = ["Ada", "Ben", "Cleo"]
 # Some responses have no body that Playwright can read afterwards, so the page collects them.
@@ -185,7 +186,6 @@ def test_teachers_token_reaches_neither_a_student_nor_the_projector(page, open_p
     texts += [phone.content(), phone.evaluate("JSON.stringify([localStorage, sessionStorage])")]
     assert any('"payments"' in text for text in texts)
 
-    # The phone is on the lab's own machine, which sees the most that a client without it can.
     node = roster(lab)["Ada"]["node"]
     paths = ["", "join", "api/status", "api/lessons", "api/replay", "api/class/qr"]
     paths += ["api/class/export", "api/access", "api/node/1", f"explorer/{node}/"]
@@ -201,3 +201,45 @@ def test_teachers_token_reaches_neither_a_student_nor_the_projector(page, open_p
     texts += [page.url, page.title(), page.content(), lab.classroom()["join_url"]]
     assert [text for text in texts if lab.token in text] == []
     assert token not in page.content()
+
+
+def test_class_is_private_until_a_browser_has_its_code(
+    page: Page, open_phone: Callable[..., Page], quarry: Quarry
+) -> None:
+    flags, listen = ["--nodes", 1, "--no-mine"], f"127.0.0.1:{free_port()}"
+    lab = quarry.start_class(*flags, listen=listen)
+    phone = join(open_phone(), lab.join_url(), "Zenobia")
+    button(phone, "Chain").click()
+    with phone.context.expect_page() as opened:
+        phone.get_by_role("link", name="Open your node’s explorer").click()
+    expect(opened.value.locator("header .node")).to_have_text("student-1")
+
+    load(page, lab.url)
+    private = page.get_by_role("heading", name="This class is private")
+    expect(page.get_by_role("link", name="Join the class")).to_be_visible()
+    page.get_by_label("Class code").fill("AAAAAA")
+    button(page, "Only watch").click()
+    expect(page.get_by_role("alert")).to_contain_text("That is not the class code")
+    assert "Zenobia" not in page.content()
+    page.get_by_label("Class code").fill(f" {lab.classroom()['code'].lower()}")
+    button(page, "Only watch").click()
+    expect(page.locator("#topology")).to_contain_text("Zenobia")
+    expect(private).to_be_hidden()
+    load(page)
+    expect(page.get_by_text("Read-only")).to_be_visible()
+    assert page.url == lab.url
+
+    # After a restart, the teacher's old tab still watches. Another class is closed to it.
+    teacher = open_phone(lab.control_url)
+    expect(teacher.locator(".join-code").first).to_have_text(lab.classroom()["code"])
+    with teacher.expect_download() as download:
+        teacher.locator("a.save").dispatch_event("click")
+    assert "Zenobia" in download.value.path().read_text()
+    quarry.run("network", "down")
+    quarry.start_class(*flags, listen=listen)
+    expect(teacher.get_by_text("Read-only")).to_be_attached()
+    quarry.run("network", "down")
+    other = quarry.start_class(*flags, "--class-name", "other", listen=listen)
+    expect(private).to_be_visible()
+    page.goto(other.control_url)
+    expect(page.get_by_role("img", name="QR code")).to_be_visible()

@@ -119,7 +119,7 @@ def test_phones_follow_back_and_return_to_the_present(page, log, actions):
 @pytest.mark.long
 def test_tab_remembers_its_view_and_a_viewer_sees_a_pause_and_the_end(page, quarry):
     lab = quarry.start_class("--scenario", "double-spend")
-    load(page, lab.url)
+    load(page, lab.watch_url())
     expect(page.get_by_role("link", name="Join the class")).to_be_visible()
     expect(caption(page)).to_have_text("Four nodes agree")
     expect(button(page, "Next")).to_have_count(0)

@@ -104,7 +104,7 @@ def test_nobody_takes_a_seat_unnoticed(page, open_phone, start_class):
 def test_old_name_leaves_every_open_page(page, open_phone, start_class, is_removed):
     lab = start_class(*FLAGS)
     rude, ada = (join(open_phone(), lab.join_url(), name) for name in ("Rude word", "Ada"))
-    viewer = open_phone(lab.url)
+    viewer = open_phone(lab.watch_url())
     load(page, lab.control_url)
     button(page, "Manage Rude word").click()
     pay(ada, "Rude word", 1)

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::support::Lab;
+use super::support::{Lab, routes, send};
 
 #[test]
 fn actions_need_the_token_and_the_right_host_and_origin() {
@@ -59,4 +59,33 @@ fn log_and_queries_describe_both_branches_of_a_fork() {
         (&json!(1), &tips[0], &tips[1])
     );
     assert_eq!(lab.request("api/block/00", &[], None).0, 400);
+}
+
+#[test]
+fn unknown_query_parameter_is_an_error_except_for_a_page() {
+    let lab = Lab::start("--simulate --nodes 2 --no-mine");
+    for (route, is_post) in routes() {
+        let expected = match route {
+            "/" | "/join" | "/explorer/{*rest}" => continue,
+            "/api/events" => "expected from or recent",
+            "/api/class/me" => "expected after",
+            _ => "this route has none",
+        };
+        let path = format!("{}?address=1", route[1..].replace(['{', '*', '}'], ""));
+        let error = json!({ "error": format!("unknown query parameter 'address': {expected}") });
+        let response = lab.request(&path, &[], is_post.then_some("{}"));
+        assert_eq!(response, (400, error), "{path}");
+    }
+    for (path, status) in [
+        ("?utm_source=mail", 200),
+        ("join?code=A&utm_source=%ff", 200),
+        ("api/status?", 200),
+        ("api/events?recent=true&from=", 200),
+        ("api/events?recent=true&type", 400),
+        ("api/events?recent=often", 400),
+        ("missing?address=1", 404),
+    ] {
+        let response = send(&format!("{}{path}", lab.url), &[], None);
+        assert_eq!(response.status(), status, "{path}");
+    }
 }

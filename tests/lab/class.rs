@@ -393,6 +393,11 @@ async fn one_device_gets_only_its_share_of_seats_and_streams() {
 
     let lab = Lab::start(&format!("{CLASS} --class-per-address 1"));
     let server = lab.url["http://".len()..].trim_end_matches('/');
+    let code = class(&lab)["code"].clone();
+    let headers = format!(
+        "Host: {server}\r\nAuthorization: Bearer {}",
+        code.as_str().unwrap()
+    );
     // Returns the status, and the connection, which stays open.
     let send = async |device: u8, line: &str, body: String| {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
@@ -400,13 +405,12 @@ async fn one_device_gets_only_its_share_of_seats_and_streams() {
         let mut stream = socket.connect(server.parse().unwrap()).await.unwrap();
         let length = body.len();
         let text =
-            format!("{line} HTTP/1.1\r\nHost: {server}\r\nContent-Length: {length}\r\n\r\n{body}");
+            format!("{line} HTTP/1.1\r\n{headers}\r\nContent-Length: {length}\r\n\r\n{body}");
         stream.write_all(text.as_bytes()).await.unwrap();
         let mut start = [0; "HTTP/1.1 200".len()];
         stream.read_exact(&mut start).await.unwrap();
         (String::from_utf8_lossy(&start[9..]).into_owned(), stream)
     };
-    let code = class(&lab)["code"].clone();
     for (device, name, status) in [(2, "Ada", "200"), (2, "Ben", "409"), (3, "Ben", "200")] {
         let body = json!({ "code": code, "name": name }).to_string();
         assert_eq!(send(device, "POST /api/class/join", body).await.0, status);
@@ -418,7 +422,7 @@ async fn one_device_gets_only_its_share_of_seats_and_streams() {
     }
     assert_eq!([&streams[5].0, &streams[6].0], ["200", "429"]);
     assert_eq!(send(5, "GET /api/events", String::new()).await.0, "200");
-    assert_eq!(lab.request("api/status", &[], None).0, 200);
+    assert_eq!(send(1, "GET /api/status", String::new()).await.0, "200");
 
     lab.ok("class lift-address-limit");
     assert_eq!(class(&lab)["limited_address"], Value::Null);

@@ -193,7 +193,9 @@ fn viewers_get_the_join_page_but_no_code_no_old_name_and_not_the_teachers_stream
         let (head, _) = get(path, header);
         assert!(head.contains(expected), "{path} {header}: {head}");
     }
-    let status = lab.request("api/status", &[], None).1;
+    let viewer = format!("Bearer {}", class(&lab)["code"].as_str().unwrap());
+    let (_, status) = lab.request("api/status", &[("Authorization", &viewer)], None);
+    assert_eq!(status["class"]["locked"], false);
     assert!(status["class"]["code"].is_null() && status["class"]["join_url"].is_null());
 
     for (name, change) in [
@@ -205,7 +207,8 @@ fn viewers_get_the_join_page_but_no_code_no_old_name_and_not_the_teachers_stream
         assert!(!json!(lab.events("node")).to_string().contains(name));
     }
 
-    let streams: Vec<_> = (0..260).map(|_| get("/api/events", public)).collect();
+    let viewer = format!("Authorization: {viewer}");
+    let streams: Vec<_> = (0..260).map(|_| get("/api/events", &viewer)).collect();
     assert!(streams.iter().any(|(head, _)| head.contains("503 Service")));
     assert!(
         get(

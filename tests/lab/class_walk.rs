@@ -173,9 +173,11 @@ impl Walk {
     /// payments since the last check that the chain lacks.
     fn expected(&self, lab: &Lab) -> (Vec<Value>, BTreeSet<usize>) {
         let is = |path: String, key: &str| {
-            lab.request(&format!("explorer/1/api/{path}/status"), &[], None)
-                .1[key]
-                == true
+            let (path, bearer) = (
+                format!("explorer/1/api/{path}/status"),
+                format!("Bearer {}", lab.token),
+            );
+            lab.request(&path, &[("Authorization", &bearer)], None).1[key] == true
         };
         let mut missing = BTreeSet::new();
         let rows = self.students.iter().map(|(name, (_, tasks))| {

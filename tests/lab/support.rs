@@ -60,6 +60,10 @@ impl Lab {
         self.run(words).ok()
     }
 
+    pub fn port(&self) -> &str {
+        self.url.trim_end_matches('/').rsplit_once(':').unwrap().1
+    }
+
     /// Stops the lab, and returns its data directory.
     pub fn down(mut self) -> DataDir {
         self.ok("down");
@@ -111,6 +115,7 @@ impl Lab {
     pub fn events(&self, kind: &str) -> Vec<Value> {
         let response = agent()
             .get(format!("{}api/events", self.url))
+            .header("Authorization", format!("Bearer {}", self.token))
             .call()
             .unwrap();
         let lines = BufReader::new(response.into_body().into_reader()).lines();
@@ -124,17 +129,21 @@ impl Lab {
     }
 }
 
+/// Returns the path of each route in the server's source, and whether its method is `POST`.
+pub fn routes() -> Vec<(&'static str, bool)> {
+    let source = include_str!("../../src/lab/dashboard/routes.rs");
+    let routes = source.split(".route(").skip(1).map(|call| {
+        let (path, rest) = call.split_once('"').unwrap().1.split_once("\",").unwrap();
+        (path, rest.trim_start().starts_with("post("))
+    });
+    let routes: Vec<_> = routes.collect();
+    assert!(routes.contains(&("/api/action", true)), "{routes:?}");
+    routes
+}
+
 /// Like [`Lab::request`], with a whole URL.
 pub fn request(url: &str, headers: &[(&str, &str)], body: Option<&str>) -> (u16, Value) {
-    let mut request = ureq::http::Request::builder()
-        .method(if body.is_some() { "POST" } else { "GET" })
-        .uri(url);
-    for (name, value) in headers {
-        request = request.header(*name, *value);
-    }
-    let mut response = agent()
-        .run(request.body(body.unwrap_or_default()).unwrap())
-        .unwrap();
+    let mut response = send(url, headers, body);
     let text = response.body_mut().read_to_string().unwrap();
     (
         response.status().as_u16(),
@@ -142,9 +151,26 @@ pub fn request(url: &str, headers: &[(&str, &str)], body: Option<&str>) -> (u16,
     )
 }
 
+/// Sends a request, which is a `POST` if it has a body.
+pub fn send(
+    url: &str,
+    headers: &[(&str, &str)],
+    body: Option<&str>,
+) -> ureq::http::Response<ureq::Body> {
+    let mut request = ureq::http::Request::builder()
+        .method(if body.is_some() { "POST" } else { "GET" })
+        .uri(url);
+    for (name, value) in headers {
+        request = request.header(*name, *value);
+    }
+    let request = request.body(body.unwrap_or_default()).unwrap();
+    agent().run(request).unwrap()
+}
+
 fn agent() -> ureq::Agent {
     let config = ureq::Agent::config_builder()
         .proxy(None)
+        .max_redirects(0)
         .http_status_as_error(false);
     config
         .timeout_global(Some(Duration::from_secs(60)))

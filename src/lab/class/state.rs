@@ -285,6 +285,24 @@ impl Class {
         self.state().roster.with_token(token).is_some()
     }
 
+    pub(crate) fn code(&self) -> String {
+        self.state().roster.code.clone()
+    }
+
+    /// Fails unless `secret` is the code, or the token of a student who is in the class.
+    pub(crate) fn check_viewer(&self, secret: &str) -> Result<(), Rejection> {
+        let state = self.state();
+        if secret.is_empty() {
+            let message = "This class is private. Join it, or enter its code on the dashboard. A \
+                           program sends the code or a token as 'Authorization: Bearer …'.";
+            Err(Reason::UnknownToken.because(message))
+        } else if state.roster.has_code(secret) {
+            Ok(())
+        } else {
+            state.identify(secret).map(drop)
+        }
+    }
+
     /// Whether the teacher has lifted the limits for each IP address.
     pub(crate) fn shares_addresses(&self) -> bool {
         self.state().roster.shares_addresses

@@ -1,7 +1,7 @@
 //! What a client may learn about the machines that run the lab.
 //!
 //! Directories, process IDs and the nodes' addresses are for the owner: a client that has the token,
-//! or that runs on this machine.
+//! or that runs on this machine while the lab has no class.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -73,6 +73,7 @@ impl Audience {
             node.reason = node.reason.as_deref().map(|reason| self.text(reason));
         }
         if let Some(class) = &mut status.class {
+            (class.code, class.join_url) = (None, None);
             (class.url, class.limited_address) = (None, None);
             class.students.clear();
         }

@@ -1,8 +1,9 @@
 //! The dashboard's HTTP server, with the page, the event log, the control API and the explorers; and
 //! the CLI's client for it.
 //!
-//! Anyone who can reach the port can watch. An action needs the token, or a student's for that
-//! student's node. Every request must pass the `Host` and `Origin` checks, so that no other site can use the viewer's browser.
+//! Anyone who can reach the port can watch, unless the lab has a class. An action needs the token, or
+//! a student's for that student's node. Every request must pass the `Host` and `Origin` checks, so
+//! that no other site can use the viewer's browser.
 
 mod addresses;
 mod audience;
@@ -10,12 +11,17 @@ mod class;
 mod client;
 mod events;
 mod explorers;
+mod metrics;
+mod parameters;
+mod privacy;
 pub(crate) mod replay;
 mod response;
 mod routes;
 mod server;
 mod site;
+mod ticket;
 
 pub use client::Client;
 pub use server::Access;
 pub(crate) use server::Dashboard;
+pub use ticket::Ticket;

@@ -10,7 +10,7 @@ use axum::http::header::{
     REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
-use axum::middleware::{Next, from_fn_with_state};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
@@ -23,7 +23,7 @@ use quarry_sim::model::details::Query;
 use super::audience::Audience;
 use super::response::{busy, error, read_json};
 use super::site::Site;
-use super::{class, events, explorers, replay};
+use super::{class, events, explorers, metrics, parameters, privacy, replay, ticket};
 use crate::class::Reason;
 
 /// Maximum size of an action in bytes.
@@ -49,6 +49,37 @@ pub(super) fn router(site: Arc<Site>) -> Router {
         MAX_BODY
     };
     Router::new()
+        .route("/metrics", get(metrics::metrics))
+        .route("/api/events", get(events::events))
+        .route("/api/status", get(status))
+        .route("/api/access", get(access))
+        .route("/api/action", post(action))
+        .route("/api/lessons", get(lessons))
+        .route("/api/replay", get(saved_run))
+        .route("/api/class/me", get(class::me))
+        .route("/api/class/work", post(class::work))
+        .route("/api/class/block", post(class::block))
+        .route("/api/class/answer", post(class::answer))
+        .route("/api/class/qr", get(class::qr))
+        .route("/api/class/export", get(class::export))
+        .route("/api/{kind}/{id}", get(query))
+        .route(
+            "/explorer/{*rest}",
+            get(explorers::explorer).post(explorers::reject),
+        )
+        .route_layer(from_fn_with_state(Arc::clone(&site), privacy::check))
+        .merge(public_routes())
+        .route_layer(from_fn(parameters::check))
+        .fallback(other_page)
+        .layer(DefaultBodyLimit::max(max_body))
+        .layer(from_fn_with_state(Arc::clone(&site), guard))
+        .with_state(site)
+}
+
+/// The only routes that a class serves to everyone. They either check a secret of their own, or
+/// respond the same whoever has joined.
+fn public_routes() -> Router<Arc<Site>> {
+    Router::new()
         .route(
             "/",
             get(async |headers: HeaderMap| asset(&headers, "index.html")),
@@ -62,30 +93,10 @@ pub(super) fn router(site: Arc<Site>) -> Router {
             get(async |headers: HeaderMap| asset(&headers, "join.html")),
         )
         .route("/healthy", get(async || "ok\n"))
-        .route("/api/events", get(events::events))
-        .route("/api/status", get(status))
-        .route("/api/access", get(access))
-        .route("/api/action", post(action))
-        .route("/api/lessons", get(lessons))
         .route("/api/languages", get(languages))
         .route("/api/languages/{code}", get(language))
-        .route("/api/replay", get(saved_run))
         .route("/api/class/join", post(class::join))
-        .route("/api/class/me", get(class::me))
-        .route("/api/class/work", post(class::work))
-        .route("/api/class/block", post(class::block))
-        .route("/api/class/answer", post(class::answer))
-        .route("/api/class/qr", get(class::qr))
-        .route("/api/class/export", get(class::export))
-        .route("/api/{kind}/{id}", get(query))
-        .route(
-            "/explorer/{*rest}",
-            get(explorers::explorer).post(explorers::reject),
-        )
-        .fallback(other_page)
-        .layer(DefaultBodyLimit::max(max_body))
-        .layer(from_fn_with_state(Arc::clone(&site), guard))
-        .with_state(site)
+        .route("/open/{ticket}", get(ticket::open))
 }
 
 /// Leads to the students' page from its address as a phone's keyboard types it.
@@ -104,7 +115,7 @@ async fn other_page(uri: Uri) -> Response {
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
     let mut audience = if site.has_token(request.headers()) {
         Audience::Owner
-    } else if site.has_student_token(request.headers()) {
+    } else if site.class.is_some() {
         Audience::guest(&request, &site.lab.path())
     } else {
         Audience::of(&request, &site.endpoint.url, &site.lab.path())
@@ -187,13 +198,8 @@ fn asset(headers: &HeaderMap, name: &str) -> Response {
 async fn status(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,
-    headers: HeaderMap,
 ) -> Response {
-    let mut status = site.network.status(&site.endpoint.url);
-    // A proxy can make any viewer look like a client on this machine.
-    if let Some(class) = status.class.as_mut().filter(|_| !site.has_token(&headers)) {
-        (class.code, class.join_url) = (None, None);
-    }
+    let status = site.network.status(&site.endpoint.url);
     Json(audience.status(status)).into_response()
 }
 

@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 
 use super::routes::router;
 use super::site::Site;
+use super::ticket::Ticket;
 use crate::class::Class;
 use crate::directory::{Endpoint, Lab, reachable};
 
@@ -32,6 +33,16 @@ pub struct Access {
     pub token: Option<String>,
     /// The host names that are accepted besides `localhost` and IP addresses.
     pub hosts: Vec<String>,
+    /// With this, a browser can fetch the token.
+    pub ticket: Ticket,
+}
+
+pub(super) fn random_token() -> Result<String, LabError> {
+    let mut token = [0; 16];
+    getrandom::fill(&mut token)
+        .map_err(io::Error::other)
+        .map_err(LabError::io("generate a token"))?;
+    Ok(hex::encode(token))
 }
 
 /// The running server. It stops with the lab.
@@ -69,10 +80,6 @@ impl Dashboard {
         let address = listener
             .local_addr()
             .map_err(LabError::io("read the dashboard's address"))?;
-        let mut token = [0; 16];
-        getrandom::fill(&mut token)
-            .map_err(io::Error::other)
-            .map_err(LabError::io("generate a token"))?;
         let url = format!("http://{}/", reachable(address));
         let endpoint = Endpoint {
             pid: process::id(),
@@ -80,7 +87,7 @@ impl Dashboard {
             url,
             listen: Some(address),
             is_token_given: access.token.is_some(),
-            token: access.token.unwrap_or_else(|| hex::encode(token)),
+            token: access.token.clone().map_or_else(random_token, Ok)?,
         };
         endpoint.publish(&lab.endpoint_file())?;
         let stop = network.stop_token().clone();
@@ -95,7 +102,7 @@ impl Dashboard {
             lab.clone(),
             network,
             endpoint.clone(),
-            access.hosts,
+            access,
             class,
             languages,
         );

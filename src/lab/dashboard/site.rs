@@ -19,6 +19,8 @@ use tokio::time::sleep;
 use super::addresses::AddressLimits;
 use super::audience::Audience;
 use super::response::{busy, error};
+use super::server::Access;
+use super::ticket::Ticket;
 use crate::class::Class;
 use crate::directory::{Endpoint, Lab};
 
@@ -65,6 +67,7 @@ pub(super) struct Site {
     pub(super) hosts: HostPolicy,
     pub(super) network: Arc<dyn LiveNetwork>,
     pub(super) endpoint: Endpoint,
+    pub(super) ticket: Ticket,
     pub(super) lab: Lab,
     pub(super) languages: Arc<Languages>,
     /// Separate, so that viewers without the token cannot lock out or delay those who have it.
@@ -73,6 +76,8 @@ pub(super) struct Site {
     pub(super) actions: PermitPool,
     /// A saved run takes up to a second and 100 MB, so guests get one at a time.
     pub(super) replays: PermitPool,
+    /// Separate, so that the metrics do not wait behind queries to a node that does not respond.
+    pub(super) scrapes: PermitPool,
     pub(super) class: Option<Arc<Class>>,
     /// Set if there is a class whose students have addresses of their own.
     pub(super) addresses: Option<AddressLimits>,
@@ -98,7 +103,7 @@ impl Site {
         lab: Lab,
         network: Arc<dyn LiveNetwork>,
         endpoint: Endpoint,
-        hosts: Vec<String>,
+        access: Access,
         class: Option<Arc<Class>>,
         languages: Arc<Languages>,
     ) -> Self {
@@ -106,7 +111,8 @@ impl Site {
             .as_ref()
             .and_then(|own| own.settings().seats_per_address());
         Self {
-            hosts: HostPolicy::new(hosts),
+            hosts: HostPolicy::new(access.hosts),
+            ticket: access.ticket,
             network,
             endpoint,
             lab,
@@ -115,6 +121,7 @@ impl Site {
             owners: Capacity::new(),
             actions: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),
             replays: PermitPool::new(1, QUEUE_TIMEOUT),
+            scrapes: PermitPool::new(1, QUEUE_TIMEOUT),
             class,
             addresses: per_address.map(AddressLimits::new),
             joining: Semaphore::new(MAX_JOINING),

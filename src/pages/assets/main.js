@@ -8,6 +8,7 @@ import { details } from "./dashboard/details.js";
 import { byId, render, renderOrHide } from "./common/dom.js";
 import { eventList } from "./dashboard/event-list.js";
 import { Feed } from "./model/feed.js";
+import { drawGate } from "./dashboard/gate.js";
 import { header } from "./dashboard/header.js";
 import { headline } from "./dashboard/headline.js";
 import { drawLesson } from "./lessons/lesson.js";
@@ -149,6 +150,7 @@ async function checkAccess() {
  */
 function update(records) {
   const { state, story } = feed.live;
+  drawGate();
   if (state !== view.connection) {
     view.connection = state;
     // Another lab may have started, with another token.

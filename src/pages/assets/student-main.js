@@ -46,7 +46,7 @@ const LABELS = [
 
 const session = new Session(update);
 const notices = new Notices(draw);
-const finds = new Finds(notices);
+const finds = new Finds(session, notices);
 const miner = new Miner(session, drawMining, finds);
 const actions = new Actions(session, draw);
 const form = new PayForm(actions, draw);

@@ -59,7 +59,6 @@ pub(super) fn run(
         None => config(context, flags, args.targets.len())?,
     };
     check_config(&config).map_err(CliError::usage)?;
-    let token = start::token()?;
     let attachment = Attachment {
         timeout: flags.detach.then_some(DETACH_TIMEOUT),
         is_scenario: scenario.is_some(),
@@ -69,8 +68,7 @@ pub(super) fn run(
         ..for_scenario(&args.targets, &args.credentials)?
     };
     let source = Source::Nodes(NodeSource::Attached(attachment));
-    let mut session = start::session_config(flags, config, source, scenario);
-    session.access.token = token;
+    let session = start::session_config(flags, config, source, scenario)?;
     terminal::run(context, flags, session, caller)
 }
 

@@ -8,7 +8,7 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::util::input::clean;
 use quarry_core::util::units::format_duration;
 use quarry_lab::class::{ClassSettings, DEFAULT_SIZE};
-use quarry_lab::dashboard::Access;
+use quarry_lab::dashboard::{Access, Ticket};
 use quarry_lab::nodes::{NodeSource, ProcessOptions, Reset};
 use quarry_lab::session::{Materials, SessionConfig, Source};
 use quarry_sim::model::chain::{CLASS_CHAIN, ChainParameters, Retargeting, lab_chain};
@@ -72,7 +72,7 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
             log_level: context.settings.log_level.clone(),
         })),
     };
-    let mut session = session_config(flags, config, source, scenario);
+    let mut session = session_config(flags, config, source, scenario)?;
     if let Some(directory) = &args.lessons {
         session.materials = Materials::load(directory, backend).map_err(CliError::usage)?;
     }
@@ -83,7 +83,6 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
             .listen
             .ip
             .get_or_insert(Ipv4Addr::UNSPECIFIED.into());
-        session.access.token = token()?;
         (session.access.hosts).extend(url.iter().map(|url| url.host.clone()));
         session.class = Some(ClassSettings {
             name: args.class.class_name.clone().unwrap_or_default(),
@@ -118,9 +117,9 @@ pub(super) fn session_config(
     config: LabConfig,
     source: Source,
     scenario: Option<Scenario>,
-) -> SessionConfig {
+) -> CliResult<SessionConfig> {
     let hosts = flags.allow_host.iter().map(|name| clean(name).to_owned());
-    SessionConfig {
+    Ok(SessionConfig {
         home: scenario.is_none().then(|| config.clone()),
         class: None,
         materials: Materials::default(),
@@ -129,10 +128,11 @@ pub(super) fn session_config(
         scenario,
         listen: flags.dashboard_listen.unwrap_or_default(),
         access: Access {
-            token: None,
+            token: token()?,
             hosts: hosts.collect(),
+            ticket: Ticket::default(),
         },
-    }
+    })
 }
 
 pub(super) fn scenario(args: &LabArgs, backend: BackendKind) -> CliResult<Option<Scenario>> {
@@ -215,7 +215,7 @@ pub(super) fn config_on(
 }
 
 /// Reads the dashboard's token from the environment. The error does not repeat it.
-pub(super) fn token() -> CliResult<Option<String>> {
+fn token() -> CliResult<Option<String>> {
     let text = env::var_os(TOKEN_VARIABLE).unwrap_or_default();
     let text = text.to_string_lossy();
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');

@@ -3,13 +3,14 @@
 use std::fs::File;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
-use std::thread;
+use std::{io, thread};
 
 use quarry_core::os::files::{Readers, write_atomic};
 use quarry_core::os::process::URL_OPENER;
 use quarry_core::os::signals::spawn_in_own_group;
 use quarry_core::util::format;
 use quarry_core::util::sync::lock;
+use quarry_lab::dashboard::Ticket;
 use quarry_lab::directory::Endpoint;
 use quarry_lab::session::{Frontend, Session, SessionConfig};
 use quarry_sim::model::action::{Action, SPEEDS, Speed};
@@ -50,6 +51,7 @@ pub(super) fn run(
             out.note(format_args!("note: the wallet '{name}' is not used: {why}"));
         }
         let configured_nodes = config.config.nodes.len();
+        let ticket = config.access.ticket.clone();
         let note = |text: &str| context.out.note(format_args!("note: {text}"));
         let session = Session::open(context.lab(), config, stop.clone(), note).await;
         let session = session.map_err(|error| explain(context, error))?;
@@ -75,6 +77,7 @@ pub(super) fn run(
             caller: caller.transpose()?,
             configured_nodes,
             pace,
+            ticket,
         };
         let result = session.run(&mut terminal, actions).await;
         if let Some(screen) = screen {
@@ -121,6 +124,7 @@ struct Terminal<'a> {
     configured_nodes: usize,
     /// The pace of a simulation as it was last shown, which the keys change.
     pace: Arc<Mutex<Option<Pace>>>,
+    ticket: Ticket,
 }
 
 impl Frontend for Terminal<'_> {
@@ -128,7 +132,7 @@ impl Frontend for Terminal<'_> {
 
     fn serving(&mut self, endpoint: &Endpoint) {
         if self.args.open && !self.args.detach {
-            open_browser(endpoint, |text| self.context.out.note(text));
+            open_browser(&self.ticket, endpoint, |text| self.context.out.note(text));
         }
     }
 
@@ -169,7 +173,7 @@ impl Terminal<'_> {
             }
         };
         if self.args.open {
-            open_browser(endpoint, note);
+            open_browser(&self.ticket, endpoint, note);
         }
         let students = status.class.as_ref().map_or(0, |own| own.students.len());
         let added = status
@@ -196,15 +200,15 @@ fn create_log(context: &Context) -> CliResult<File> {
         .or_fail_to(format_args!("write {}", path.display()))
 }
 
-fn open_browser(endpoint: &Endpoint, note: impl Fn(&str)) {
+fn open_browser(ticket: &Ticket, endpoint: &Endpoint, note: impl Fn(&str)) {
     let mut command = Command::new(URL_OPENER);
     command
-        .arg(endpoint.control_url())
         .env_remove(detach::MARK)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
-    match spawn_in_own_group(&mut command) {
+    let url = ticket.issue(endpoint).map_err(io::Error::other);
+    match url.and_then(|url| spawn_in_own_group(command.arg(url))) {
         // The program may run as long as the browser does.
         Ok(mut child) => drop(thread::spawn(move || child.wait())),
         Err(error) => note(&format!(

@@ -7,6 +7,7 @@ const MAX_CACHED_QUERIES = 32;
 const DOWNLOAD_MS = 60_000;
 
 let token = "";
+let streamStatus = 0;
 
 /** @type {typeof transport.fetch} */
 const call = (path, options) => transport.fetch(path, options);
@@ -32,6 +33,9 @@ export function adoptToken() {
 
 /** @returns {Record<string, string>} */
 const authorization = () => (token ? { Authorization: `Bearer ${token}` } : {});
+
+/** Returns true if the lab has rejected the latest event stream, as a class does for a stranger. */
+export const isRejected = () => streamStatus === 403;
 
 /** Returns true if the lab accepts the token. */
 export async function hasAccess() {
@@ -74,6 +78,7 @@ export const get = (path) => request(`api/${path}`, { headers: authorization() }
 export async function* events(query, signal) {
   const headers = authorization();
   const response = await call(`api/events?${query}`, { headers, signal, cache: "no-store" });
+  streamStatus = response.status;
   if (!response.ok || !response.body) return;
   const [reader, decoder] = [response.body.getReader(), new TextDecoder()];
   let rest = "";

@@ -1,7 +1,7 @@
 // The blocks that this browser has found, and whether they are still in the student's chain.
 
 import { tr } from "../common/language.js";
-import { codeOf, LOST, request } from "./api.js";
+import { codeOf, LOST } from "./api.js";
 import { explain } from "./errors.js";
 import { loadForTab, saveForTab } from "./storage.js";
 import { explorer } from "./widgets.js";
@@ -23,10 +23,15 @@ export class Finds {
   /** @type {string | null} */
   #tip = null;
   #isAway = false;
+  #session;
   #notices;
 
-  /** @param {import("./notices.js").Notices} notices */
-  constructor(notices) {
+  /**
+   * @param {import("./session.js").Session} session
+   * @param {import("./notices.js").Notices} notices
+   */
+  constructor(session, notices) {
+    this.#session = session;
     this.#notices = notices;
   }
 
@@ -78,7 +83,7 @@ export class Finds {
   /** A deep reorg replaces more blocks than `me` lists. @param {Me} me @param {Find} find */
   async #query(me, find) {
     const path = explorer(me, `api/block/${find.hash}/status`);
-    const status = await request("GET", path, { seconds: 10 }).catch(() => null);
+    const status = await this.#session.get(path).catch(() => null);
     if (status && this.list.includes(find)) this.#mark(find, !status.in_best_chain);
   }
 

@@ -91,6 +91,11 @@ export class Session {
     this.onChange();
   }
 
+  /** Reads any route with the student's token. @param {string} path */
+  get(path) {
+    return request("GET", path, { token: this.#active, seconds: 10 });
+  }
+
   /** Sends a request with the student's token. @param {string} path @param {object} [body] */
   post(path, body) {
     return request("POST", `api/${path}`, { token: this.#active, body, seconds: 20 });

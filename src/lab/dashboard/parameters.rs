@@ -1,0 +1,30 @@
+//! The query parameters of each route. Any other one is an error.
+
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::middleware::Next;
+use axum::response::Response;
+use quarry_node::http::unknown_parameter;
+
+use super::response::error;
+
+/// Returns the parameters of a route, or `None` if it accepts any.
+fn known(path: &str) -> Option<&'static [&'static str]> {
+    match path {
+        // Mail programs and chats add parameters to the links that people open.
+        "/" | "/join" => None,
+        // The node checks those of its explorer.
+        _ if path.starts_with("/explorer/") => None,
+        "/api/events" => Some(&["from", "recent"]),
+        "/api/class/me" => Some(&["after"]),
+        _ => Some(&[]),
+    }
+}
+
+pub(super) async fn check(request: Request, next: Next) -> Response {
+    let uri = request.uri();
+    match known(uri.path()).and_then(|known| unknown_parameter(uri, known)) {
+        Some(message) => error(StatusCode::BAD_REQUEST, message),
+        None => next.run(request).await,
+    }
+}

@@ -1,0 +1,68 @@
+//! Keeps a class private: a request needs the class's code, a student's token or the lab's token.
+//!
+//! A link, as to an explorer, cannot send a header. A client that is admitted therefore gets the code
+//! as a cookie. It never holds a token, because a browser sends a cookie to every port of the host.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::HeaderMap;
+use axum::http::header::{COOKIE, SET_COOKIE};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+
+use super::audience::Audience;
+use super::class::reject;
+use super::site::{Site, bearer_token};
+
+pub(super) async fn check(
+    State(site): State<Arc<Site>>,
+    Extension(audience): Extension<Audience>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let Some(class) = &site.class else {
+        return next.run(request).await;
+    };
+    // The port distinguishes two classes on one machine.
+    let port = site.endpoint.listen.map_or(0, |listen| listen.port());
+    let (name, headers) = (format!("quarry-class-{port}"), request.headers());
+    if cookie(headers, &name).is_some_and(|code| class.check_viewer(code).is_ok()) {
+        return next.run(request).await;
+    }
+    if !site.has_token(headers)
+        && let Err(rejection) = class.check_viewer(bearer_token(headers))
+    {
+        return reject(&site, &audience, rejection).await;
+    }
+    let cookie = format!("{name}={}; Path=/; HttpOnly; SameSite=Lax", class.code());
+    ([(SET_COOKIE, cookie)], next.run(request).await).into_response()
+}
+
+/// Returns only the first cookie of this name, so that one request cannot try many codes.
+fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    // The cookies of other applications on the host need not be text.
+    let lines = headers.get_all(COOKIE).into_iter();
+    let pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    pairs
+        .filter_map(|pair| str::from_utf8(pair).ok()?.trim().split_once('='))
+        .find_map(|(key, value)| (key == name).then_some(value))
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::HeaderValue;
+
+    use super::*;
+
+    #[test]
+    fn cookie_is_found_among_those_of_other_applications() {
+        let mut headers = HeaderMap::new();
+        for line in [&b"x"[..], b"a=\xff; class-11=B; class-1=C; class-1=D"] {
+            headers.append(COOKIE, HeaderValue::from_bytes(line).unwrap());
+        }
+        assert_eq!(cookie(&headers, "class-1"), Some("C"));
+        assert_eq!(cookie(&headers, "class"), None);
+    }
+}
