@@ -335,8 +335,20 @@ fn duplicate_peer_id() {
 }
 
 #[test]
-fn private_node_that_is_alone_gets_no_advice_about_its_key() {
+fn private_node_states_that_it_has_a_key_and_gives_no_advice_about_it() {
     let datadir = regtest(1);
+    let key_rows = |datadir: &DataDir| {
+        let status = run(datadir, "status");
+        let rows = status.lines().filter(|row| row.contains(" key"));
+        (
+            rows.map(words).collect::<Vec<_>>(),
+            datadir.json(&["status"])["node"]["network_key"].take(),
+        )
+    };
+    let open = datadir.up(&[]);
+    assert_eq!(key_rows(&datadir), (vec![], json!(false)));
+    run(&datadir, "stop");
+    drop(open);
     let key = run(&datadir, "network-key new");
     let key = key.lines().next().unwrap();
     let node = datadir.up(&["--network-key-file", key]);
@@ -348,6 +360,8 @@ fn private_node_that_is_alone_gets_no_advice_about_its_key() {
         sync["connecting"] == false && node.node()["why_no_peers"].is_string()
     });
     assert_eq!(node.node()["conditions"], json!([]));
+    let row = "Network key in use; the network is private".to_owned();
+    assert_eq!(key_rows(&node.datadir), (vec![row], json!(true)));
 }
 
 #[test]

@@ -46,6 +46,7 @@ struct NodeStatus {
     peers: usize,
     why_no_peers: Option<String>,
     invitation: Option<String>,
+    network_key: bool,
     /// Whether the node was started with a list of allowed peers, as those of a lab are.
     #[serde(skip)]
     is_restricted: bool,
@@ -144,6 +145,7 @@ fn online_status(client: &Client) -> CliResult<Status> {
             peers: network.connections,
             why_no_peers: network.why_no_peers,
             invitation: network.invitation,
+            network_key: info.networkkey,
             warnings: network.warnings,
             conditions: chain.conditions,
             mempool: mempool.size,
@@ -198,6 +200,9 @@ fn format_text(context: &Context, status: &Status) -> String {
                     .clone()
                     .map(|text| ("Invitation", text + limit)),
             );
+            if node.network_key {
+                rows.push(("Network key", "in use; the network is private".to_owned()));
+            }
             let mut shown = node.conditions.iter().map(Condition::to_string);
             let cause = node.why_no_peers.as_ref();
             let cause = cause.filter(|cause| !shown.any(|it| it.contains(cause.as_str())));

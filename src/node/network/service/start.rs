@@ -154,6 +154,7 @@ pub fn start(
     let (allow_list, listed) = watch::channel(allowed.clone());
     let handle = NetworkHandle {
         chain_id: id,
+        has_network_key: network_key.is_some(),
         listen: config.listen.as_slice().into(),
         allowed: listed,
         diagnosis: diagnosed,

@@ -36,6 +36,14 @@ pub struct GetNetworkInfo {
     pub invitation: Option<String>,
 }
 
+impl GetNetworkInfo {
+    /// Returns the node's release, such as `0.2.0`.
+    pub fn quarry_version(&self) -> Option<String> {
+        let mut parts = self.subversion.split('/');
+        parts.find_map(|part| Some(part.strip_prefix("Quarry:")?.to_owned()))
+    }
+}
+
 /// Whether the node can reach the peers of one network, such as `ipv4`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Reachability {
@@ -62,6 +70,9 @@ pub struct GetNodeInfo {
     pub peerid: String,
     pub chain: String,
     pub chainid: ChainId,
+    /// Whether the node has a pre-shared key.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub networkkey: bool,
     #[serde(deserialize_with = "nullable")]
     pub p2p: Option<SocketAddr>,
     #[serde(deserialize_with = "nullable")]

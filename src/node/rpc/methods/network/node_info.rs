@@ -16,7 +16,7 @@ pub(super) const GET_NODE_INFO: Method = Method {
     name: "getnodeinfo",
     params: &[],
     description: "Quarry: returns the node's identity, listen addresses and system time, which `setmocktime` does not change, and its regtest settings. `configured` holds the arguments of `setallowedpeers`, `setlinks` and `sethashrate` that restore the node's own settings.",
-    result: "{\"name\": \"str\"|null, \"peerid\": \"str\", \"chain\": \"str\", \"chainid\": \"hex\", \"p2p\": \"str\"|null, \"explorer\": \"str\"|null, \
+    result: "{\"name\": \"str\"|null, \"peerid\": \"str\", \"chain\": \"str\", \"chainid\": \"hex\", \"networkkey\"?: true|false (present if the network is private), \"p2p\": \"str\"|null, \"explorer\": \"str\"|null, \
 \"time\": n (Unix seconds), \"uptime\": n (seconds), \"mocktime\": n (0 for the system clock), \"automine\": true|false, \"blocktime\": n|null (seconds), \"configured\": {\"allowedpeers\": [\"str\", ...]|null, \"links\": [...], \"hashrate\": n|null}} (object)",
     run: getnodeinfo,
 };
@@ -32,6 +32,7 @@ fn getnodeinfo(call: &Call<'_>) -> RpcResult {
         peerid: network(call)?.local_peer_id().to_owned(),
         chain: spec.name.clone(),
         chainid: spec.chain_id(),
+        networkkey: network(call)?.has_network_key,
         p2p: node.p2p,
         explorer: node.explorer,
         time: time.unwrap_or_default().as_secs_f64(),
