@@ -56,6 +56,9 @@ pub enum LabError {
     /// Something did not happen in time.
     #[error("timed out waiting for {0}")]
     Timeout(String),
+    /// The links are restored, but the nodes that this names do not follow the others.
+    #[error("{0}")]
+    Apart(String),
     /// The lab is shutting down.
     #[error("the network is shutting down")]
     Stopping,

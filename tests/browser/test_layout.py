@@ -384,7 +384,7 @@ def test_nested_fork_and_a_stopped_node_fit(dashboard: Page) -> None:
     tips.append(log.mine("y", second, 5, [6]))
     assert faults(dashboard, log) == []
     assert_in_view(dashboard, [log.trunk, *tips])
-    expect(dashboard.locator(".tree-pinned")).to_have_text("Granite (down) at 52")
+    expect(dashboard.locator(".tree-pinned")).to_have_text("Granite down at 52")
 
 
 @ON_A_PHONE

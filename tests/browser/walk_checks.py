@@ -109,7 +109,8 @@ def check_headline(page, network):
     elif not title.startswith("Reorg: "):
         subject = f"All {running}( running)? nodes are" if running > 1 else r"\S+ is"
         assert re.match(f"{subject} on one chain", title), running
-        assert re.search(f"block (is )?{height}, and every node has it", reason), height
+        every = "every running node" if network.down else "every node"
+        assert re.search(f"block (is )?{height}, and {every} has it", reason), height
 
 
 def check_payments(page, network):

@@ -156,6 +156,10 @@ fn cut_forks_attached_nodes_and_heal_reorganises_them() {
         .ok();
     lab.run("wait --timeout 100ms")
         .fails(1, &["node 2 has tip", "at height 1, but node 1"]);
+    wait_until("the lab shows why node 2 stays behind", || {
+        lab.column("conditions")[1][0]["name"] == "invalid_chain"
+    });
+    assert_eq!(lab.column("version")[1], env!("CARGO_PKG_VERSION"));
 
     for action in ["add", "stop 1", "kill 1", "start 1", "exec 1 -- status"] {
         lab.run(action)

@@ -287,6 +287,70 @@ fn heal_undoes_rpc_changes_and_a_node_that_rejects_the_chain_does_not_block_the_
 }
 
 #[test]
+fn stuck_node_is_named_with_its_reason_until_it_follows_again() {
+    const REASON: &str = "node 3 reports invalid_chain: a peer's chain has more work";
+    let lab = Lab::start("--no-mine");
+    let version = env!("CARGO_PKG_VERSION");
+    assert_eq!(lab.column("version"), json!([version, version, version]));
+    // Node 3 is `alone` on purpose, which is no condition of the lab.
+    for words in ["mine 1 2", "wait", "cut 1,2"] {
+        lab.ok(words);
+    }
+    let block = lab.rpc(3, "getbestblockhash");
+    let block = block.as_str().unwrap();
+    lab.rpc(3, &format!("invalidateblock {block}"));
+    // Node 1 is alone against the lab's orders. Once that shows, node 3 has been queried too.
+    wait_until("node 3 is alone", || {
+        lab.rpc(3, "getblockchaininfo")["conditions"][0]["name"] == "alone"
+    });
+    lab.rpc(1, "setnetworkactive false");
+    wait_until("the lab shows that node 1 is alone", || {
+        lab.column("conditions")[0][0]["name"] == "alone"
+    });
+    assert_eq!(lab.column("conditions")[2], json!([]));
+    // That remedy names the node's directory, which guests and saved runs must not get.
+    let saved = lab.datadir.file("run.html");
+    lab.ok(&format!("save {}", saved.display()));
+    let (_, guest) = lab.request("api/status", &[("X-Forwarded-For", "192.0.2.1")], None);
+    assert!(lab.ok("status").contains("rpc setnetworkactive"));
+    for text in [guest.to_string(), fs::read_to_string(saved).unwrap()] {
+        assert!(text.contains(r#""name":"alone""#) && !text.contains("rpc setnetworkactive"));
+    }
+
+    lab.run("heal").fails(1, &["node 3 stays apart", REASON]);
+    let mut shown = lab.column("conditions");
+    assert_eq!([&shown[0], &shown[1]], [&json!([]); 2]);
+    let shown = shown[2][0].as_object_mut().unwrap();
+    assert_eq!(shown.remove("blocking"), Some(json!(true)));
+    let own = lab.rpc(3, "getblockchaininfo")["conditions"].take();
+    assert_eq!(json!([shown]), own);
+    let status = lab.ok("status");
+    assert!(
+        status.contains(REASON) && status.contains(version),
+        "{status}"
+    );
+    lab.run("wait --timeout 100ms")
+        .fails(1, &["node 3 has tip", REASON]);
+
+    lab.rpc(3, &format!("reconsiderblock {block}"));
+    assert!(lab.ok("heal").ends_with("the same tip"));
+    wait_until("the condition has ended", || {
+        lab.column("conditions") == json!([[], [], []])
+    });
+    let last: Value = lab.events("diagnosis").pop().unwrap();
+    assert_eq!(
+        (&last["node"], &last["conditions"]),
+        (&json!(3), &json!([]))
+    );
+
+    lab.ok("kill 2");
+    assert!(
+        lab.ok("heal")
+            .ends_with("the same tip; node 2 is not running")
+    );
+}
+
+#[test]
 fn heal_returns_although_new_blocks_are_always_on_their_way() {
     let lab = Lab::start("--hash-shares 100,0 --block-time 100ms --latency 1s --traffic 0");
     let healed = lab.ok("heal");

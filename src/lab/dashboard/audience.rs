@@ -10,6 +10,8 @@ use axum::extract::Request;
 use axum::http::Version;
 use axum::http::header::HOST;
 use quarry_node::http;
+use quarry_node::network::Condition;
+use quarry_sim::model::condition::NodeCondition;
 use quarry_sim::model::event::{Event, NodeState, Record};
 use quarry_sim::model::status::{Status, explorer_url};
 use serde::Serialize;
@@ -71,6 +73,7 @@ impl Audience {
             (node.datadir, node.pid, node.rpc) = (None, None, None);
             node.explorer = (node.up && has_explorers).then(|| explorer_url(url, node.node));
             node.reason = node.reason.as_deref().map(|reason| self.text(reason));
+            hide_details(&mut node.conditions);
         }
         if let Some(class) = &mut status.class {
             (class.code, class.join_url) = (None, None);
@@ -84,6 +87,12 @@ impl Audience {
         let Self::Guest { url, .. } = self else {
             return Shown::Whole(record);
         };
+        if let Event::Diagnosis { conditions, .. } = &record.event {
+            let (mut value, mut conditions) = (json!(record), conditions.clone());
+            hide_details(&mut conditions);
+            value["conditions"] = json!(conditions);
+            return Shown::Redacted(value);
+        }
         let key = match record.event {
             Event::Node { .. } => "reason",
             Event::Note { .. } | Event::Caption { .. } => "text",
@@ -123,6 +132,17 @@ impl Audience {
             }
         });
         parts.collect()
+    }
+}
+
+/// Leaves only the name of each condition that can quote an address or a path.
+fn hide_details(conditions: &mut [NodeCondition]) {
+    for it in conditions
+        .iter_mut()
+        .filter(|it| !Condition::is_public(&it.name))
+    {
+        HIDDEN.clone_into(&mut it.cause);
+        "the lab's owner can read the details".clone_into(&mut it.remedy);
     }
 }
 

@@ -8,9 +8,11 @@ use quarry_node::rpc::results::GetBlockchainInfo;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::Outcome;
 use quarry_sim::model::agreement::{AGREED, NodeView, Wait};
+use quarry_sim::model::condition::in_full;
 use serde_json::json;
 
 use super::client::NodeClient;
+use super::diagnosis;
 use super::parallel::for_each;
 use super::reconciler::{POLL_INTERVAL, Reconciler};
 
@@ -28,11 +30,22 @@ pub(super) fn wait(reconciler: &Reconciler, wait: Wait) -> Result<Outcome, LabEr
                 let down = down
                     .iter()
                     .map(|node| format!("; node {} is not running", node.number));
-                return Err(wait.timed_out(&(why + &down.collect::<String>())));
+                let details: String = down.chain(conditions(reconciler)).collect();
+                return Err(wait.timed_out(&(why + &details)));
             }
             Some(_) => reconciler.cluster.sleep(POLL_INTERVAL)?,
         }
     }
+}
+
+/// Returns the conditions that the running nodes have now, each after a line break.
+fn conditions(reconciler: &Reconciler) -> Vec<String> {
+    let lists = for_each(&reconciler.cluster.clients(), |client| {
+        (client.number, diagnosis::query(reconciler, client))
+    });
+    let lists = lists.iter();
+    let lines = in_full(lists.filter_map(|(node, list)| Some((*node, list.as_deref()?))));
+    lines.iter().map(|line| format!("\n{line}")).collect()
 }
 
 /// Queries the running nodes of each side, or says why that is not possible.

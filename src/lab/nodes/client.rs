@@ -19,6 +19,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
 use super::attach::running_node::RunningNode;
+use super::diagnosis::Onsets;
 use crate::directory::reachable;
 
 /// Timeout of an RPC call, so that a frozen node cannot block the lab.
@@ -58,6 +59,7 @@ pub(super) struct NodeClient {
     pub(super) balance: Mutex<Option<[Amount; 2]>>,
     /// The address of its default wallet, as last read. A payment to a frozen node needs no call with it.
     pub(super) wallet_address: Mutex<Option<String>>,
+    pub(super) onsets: Mutex<Onsets>,
     /// Held during each of its payments, so that two do not select the same coin.
     pub(super) paying: Mutex<()>,
     /// Whether its event stream is open. A node closes it as soon as it begins to shut down.
@@ -96,6 +98,7 @@ impl NodeClient {
             applied: Mutex::default(),
             balance: Mutex::default(),
             wallet_address: Mutex::default(),
+            onsets: Mutex::default(),
             paying: Mutex::default(),
             is_streaming: AtomicBool::new(false),
             has_sent_event: AtomicBool::new(false),
@@ -114,6 +117,7 @@ impl NodeClient {
             applied: Mutex::default(),
             balance: Mutex::default(),
             wallet_address: Mutex::default(),
+            onsets: Mutex::default(),
             paying: Mutex::default(),
             is_streaming: AtomicBool::new(false),
             has_sent_event: AtomicBool::new(false),

@@ -38,7 +38,9 @@ use super::process::launcher::{Launcher, ProcessOptions};
 use super::process::supervisor::ProcessSupervisor;
 use super::reconciler::Reconciler;
 use super::traffic::pacing::Traffic;
-use super::{agreement, details, fd_limit, maintenance, network_actions, status};
+use super::{
+    agreement, details, diagnosis, fd_limit, healing, maintenance, network_actions, status,
+};
 use crate::directory::Lab;
 
 /// How long the start waits for the stored chains of the nodes to converge.
@@ -187,6 +189,7 @@ impl Controller {
         self.traffic.set_rate(reconciler, cluster.config.traffic)?;
         reconciler.start_mining()?;
         self.spawn("maintenance", |lab| maintenance::run(&lab.reconciler))?;
+        self.spawn("diagnosis", |lab| diagnosis::run(&lab.reconciler))?;
         self.spawn("traffic", |lab| lab.traffic.run(&lab.reconciler))?;
         self.spawn("supervisor", |lab| match &lab.supervisor {
             Supervisor::Processes(_) => ProcessSupervisor::watch(lab.cluster()),
@@ -265,9 +268,7 @@ impl Controller {
         let processes = |verb| self.processes().ok_or(LabError::Unavailable(verb));
         match action {
             Action::Cut { groups, fund } => network_actions::cut(reconciler, groups, *fund),
-            Action::Heal { students } => {
-                network_actions::heal(reconciler, students.unwrap_or(true))
-            }
+            Action::Heal { students } => healing::heal(reconciler, students.unwrap_or(true)),
             Action::Wait(wait) => agreement::wait(reconciler, *wait),
             Action::Link(change) => network_actions::link(reconciler, change),
             Action::Shares { shares } => network_actions::set_shares(reconciler, shares),

@@ -19,7 +19,7 @@ const MAX_OWN_MESH: usize = 10;
 
 /// Returns true if the nodes accept any peer, as they do without a lab. A larger network than
 /// [`MAX_OWN_MESH`] would bypass shaped links through connections of its own.
-fn is_open(cluster: &Cluster, desired: &DesiredState) -> bool {
+pub(super) fn is_open(cluster: &Cluster, desired: &DesiredState) -> bool {
     let is_small = desired.names.len() <= MAX_OWN_MESH;
     let mut links = desired.links.values();
     cluster.has_own_topology

@@ -24,23 +24,25 @@ pub(super) enum Convergence {
     Agreed,
 }
 
-/// Asks the nodes for their tips, and compares those within each of `components`. While the nodes
-/// mine, `targets` keeps the most work that each component had in the first call, by its first node.
-pub(super) fn convergence(
-    clients: &[Arc<NodeClient>],
+/// The state of each node that has responded, by its number.
+pub(super) type Chains = BTreeMap<usize, GetBlockchainInfo>;
+
+/// Queries the nodes at the same time, because a mining network changes its tip often.
+pub(super) fn query(clients: &[Arc<NodeClient>]) -> Chains {
+    let chains = for_each(clients, |client| {
+        let chain = client.get("getblockchaininfo", json!([])).ok()?;
+        Some((client.number, chain))
+    });
+    chains.into_iter().flatten().collect()
+}
+
+/// Compares the tips within each of `components`. While the nodes mine, `targets` keeps the most
+/// work that each component had in the first call, by its first node.
+pub(super) fn compare(
+    chains: &Chains,
     components: &[Vec<usize>],
     mut targets: Option<&mut BTreeMap<usize, Work>>,
 ) -> Convergence {
-    // Query the nodes at the same time, because a mining network changes its tip often.
-    let chains = for_each(clients, |client| {
-        Some((
-            client.number,
-            client
-                .get::<GetBlockchainInfo>("getblockchaininfo", json!([]))
-                .ok()?,
-        ))
-    });
-    let chains: BTreeMap<_, _> = chains.into_iter().flatten().collect();
     let each = components.iter().map(|component| {
         let chains: Option<Vec<_>> = component.iter().map(|node| chains.get(node)).collect();
         let Some([first, others @ ..]) = chains.as_deref() else {

@@ -216,9 +216,18 @@ impl Backend for Driver {
 fn perform(controller: &Controller, operation: &Operation) -> Result<(), LabError> {
     match operation {
         Operation::Apply(action) => {
-            let outcome = controller.apply(action)?;
-            if outcome.blocks.is_empty() && !matches!(action, Action::Heal { .. }) {
-                return Ok(());
+            match controller.apply(action) {
+                // The step has restored the links. How the nodes respond is the scenario's result.
+                Err(LabError::Apart(text)) => {
+                    // The other lines quote conditions, which have records of their own.
+                    let first = text.lines().next().unwrap_or_default();
+                    controller.log().note(Level::Warning, first);
+                }
+                outcome => {
+                    if outcome?.blocks.is_empty() && !matches!(action, Action::Heal { .. }) {
+                        return Ok(());
+                    }
+                }
             }
         }
         Operation::Settle => {

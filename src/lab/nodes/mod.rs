@@ -12,7 +12,8 @@
 //! | `fd_limit` | checks that the lab may open enough files for them |
 //! | `attach` | finds and follows nodes that run without the lab |
 //! | `payments`, `traffic` | mining and payments on request; payments in the background |
-//! | `network_actions` | partitions, links and hash shares |
+//! | `network_actions`, `healing` | partitions, links and hash shares; the end of a partition |
+//! | `diagnosis` | logs each node's version and conditions |
 //! | `maintenance`, `status`, `details` | periodic checks; what viewers ask for |
 //! | `controller` | composes all of these, and dispatches actions |
 //! | `template`, `students` | blocks for a miner outside a node; presents the controller to a class |
@@ -27,8 +28,10 @@ mod controller;
 mod controls;
 mod convergence;
 mod details;
+mod diagnosis;
 mod driver;
 mod fd_limit;
+mod healing;
 mod maintenance;
 mod network_actions;
 mod node;

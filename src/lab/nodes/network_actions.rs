@@ -9,7 +9,6 @@ use quarry_sim::model::observed::ObservedState;
 use quarry_sim::model::values::{NodeRef, Percent};
 
 use super::cluster::Cluster;
-use super::convergence::Convergence;
 use super::payments::wallets::Wallets;
 use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
 
@@ -57,33 +56,6 @@ pub(super) fn cut(
         cluster.log.note(Level::Info, text);
     }
     Ok(reconciler.desired().cut_outcome(&groups, &running))
-}
-
-/// Waits until the nodes converge, so that the user's next command sees the reorg.
-pub(super) fn heal(reconciler: &Reconciler, with_students: bool) -> Result<Outcome, LabError> {
-    // Send every control again, which also undoes what the user has changed over RPC.
-    reconciler.forget_controls();
-    let outcome = if reconciler.change(|desired| Ok(desired.heal(with_students)))? {
-        "healed"
-    } else {
-        "not cut"
-    };
-    let convergence = reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
-    let parts = reconciler.cluster.log.observed(ObservedState::components);
-    let state = match (convergence, &parts[..]) {
-        (_, []) => "no node is running",
-        (Convergence::Pending, _) => "the nodes are still connecting or syncing",
-        (_, [_, _, ..]) => &format!(
-            "no running node or link joins nodes {}",
-            format_groups(&parts)
-        ),
-        (Convergence::Tie, _) => {
-            "all nodes are connected, and their branches have equal work: the next block decides"
-        }
-        (Convergence::CaughtUp, _) => "all nodes are connected and have caught up",
-        (Convergence::Agreed, _) => "all nodes are connected and have the same tip",
-    };
-    Ok(Outcome::done(format!("{outcome}: {state}")))
 }
 
 pub(super) fn link(reconciler: &Reconciler, change: &LinkChange) -> Result<Outcome, LabError> {

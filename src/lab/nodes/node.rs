@@ -16,6 +16,7 @@ use quarry_sim::model::names::color;
 use serde_json::json;
 
 use super::client::NodeClient;
+use super::diagnosis;
 use super::observer::Observer;
 
 /// A node that takes longer than this for a trivial call counts as frozen. With less, a loaded
@@ -169,6 +170,7 @@ impl Node {
     ) -> Result<(), LabError> {
         // The node is up once the lab knows its tip and misses none of its events.
         let result = observer.follow(client, || {
+            diagnosis::log_version(&self.log, client);
             client.is_streaming.store(true, Ordering::SeqCst);
             let mut connection = lock(&self.connection);
             if connection.client.replace(Arc::clone(client)).is_none() {

@@ -17,7 +17,7 @@ use serde_json::json;
 use super::attach::scenario_lock::AttachedLabLocks;
 use super::cluster::Cluster;
 use super::controls;
-use super::convergence::{Convergence, convergence};
+use super::convergence::{self, Convergence};
 
 /// How long an action waits for its effect on connections and tips.
 pub(super) const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -209,7 +209,7 @@ impl Reconciler {
 
     /// Polls until the nodes have the desired connections and `check` returns a value. Returns
     /// `None` on timeout.
-    fn poll<T>(
+    pub(super) fn poll<T>(
         &self,
         timeout: Duration,
         mut check: impl FnMut(&DesiredState) -> Option<T>,
@@ -242,7 +242,8 @@ impl Reconciler {
             let clients = self.cluster.clients();
             let components = desired.components(clients.iter().map(|client| client.number));
             let targets = desired.mining.then_some(&mut targets);
-            Some(convergence(&clients, &components, targets))
+            let chains = convergence::query(&clients);
+            Some(convergence::compare(&chains, &components, targets))
                 .filter(|found| *found != Convergence::Pending)
         })?;
         Ok(found.unwrap_or(Convergence::Pending))

@@ -39,6 +39,8 @@ pub(super) fn snapshot(
                     .explorer
                     .or_else(|| is_up.then(|| explorer_url(dashboard, number))),
                 clock_offset: client.map(|client| client.clock_offset()),
+                version: seen.version,
+                conditions: if is_up { seen.conditions } else { Vec::new() },
             }
         });
     let interval = cluster

@@ -46,6 +46,10 @@ impl Condition {
     pub const ALONE: &str = "alone";
     pub const BEHIND: &str = "behind";
     pub const SLOW_BLOCKS: &str = "slow_blocks";
+    pub const INVALID_CHAIN: &str = "invalid_chain";
+    pub const REMEMBERED_SETTING: &str = "remembered_setting";
+    pub(super) const LOW_WORK_CHAIN: &str = "low_work_chain";
+    pub(super) const WRONG_CLOCK: &str = "wrong_clock";
     pub(crate) const LOW_DISK_SPACE: &str = "low_disk_space";
     pub(super) const UNDELIVERED: &str = "undelivered_chain";
 
@@ -62,6 +66,27 @@ impl Condition {
     pub(super) const fn ordinary(mut self) -> Self {
         self.is_ordinary = true;
         self
+    }
+
+    /// Whether the condition can keep the node from following its peers' best chain. A chain that
+    /// is undelivered does not count, because a slow link also delays one that then arrives.
+    pub fn is_blocking(&self) -> bool {
+        matches!(
+            &*self.name,
+            Self::ALONE | Self::INVALID_CHAIN | Self::LOW_WORK_CHAIN | Self::WRONG_CLOCK
+        )
+    }
+
+    /// Whether conditions of this name never quote an address or a path.
+    pub fn is_public(name: &str) -> bool {
+        matches!(
+            name,
+            Self::BEHIND
+                | Self::INVALID_CHAIN
+                | Self::LOW_WORK_CHAIN
+                | Self::SLOW_BLOCKS
+                | Self::UNDELIVERED
+        )
     }
 
     /// Whether `list` has this condition, perhaps with other figures.

@@ -160,6 +160,8 @@ fn node_status(number: usize, node: &ObservedNode, shares: &[f64]) -> NodeStatus
         rpc: None,
         explorer: None,
         clock_offset: None,
+        version: None,
+        conditions: Vec::new(),
     }
 }
 

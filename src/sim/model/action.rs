@@ -59,7 +59,8 @@ define_action!(
             #[serde(default, skip_serializing_if = "Option::is_none")]
             fund: Option<bool>,
         },
-        /// Ends the partition, and brings up the topology's links that are down.
+        /// Ends the partition, and brings up the topology's links that are down. Fails if a node then stays
+        /// apart.
         Heal {
             /// Whether the students who have left the network return too. The default is true.
             #[serde(default, skip_serializing_if = "Option::is_none")]

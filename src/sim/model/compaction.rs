@@ -20,6 +20,7 @@ pub(super) type Numbered = (u64, Arc<Record>);
 fn state_key(event: &Event) -> Option<(Discriminant<Event>, usize, usize)> {
     let (a, b) = match event {
         Event::Node { node, .. }
+        | Event::Diagnosis { node, .. }
         | Event::Tip { node, .. }
         | Event::Balance { node, .. }
         | Event::Student { node, .. } => (*node, 0),

@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::caption::{LessonStatus, Panel, Question, Resolution, TaskTerms};
+use super::condition::NodeCondition;
 use super::inspection::Inspection;
 
 /// An event with its time.
@@ -68,6 +69,16 @@ pub enum Event {
         explorer: Option<String>,
         /// Why the node has failed or is unresponsive.
         reason: Option<String>,
+    },
+    /// A node is coming up, or its conditions have changed. They hold only while the node is up. A
+    /// simulation has no such record.
+    Diagnosis {
+        /// The node's number.
+        node: usize,
+        /// The node's version of Quarry, such as `0.2.0`. It is null if the node has not reported it.
+        version: Option<String>,
+        /// The node's conditions, without those that the lab has caused on purpose.
+        conditions: Vec<NodeCondition>,
     },
     /// A link was created or changed. A `connection` record says whether its nodes are connected.
     Link {

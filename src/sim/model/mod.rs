@@ -12,6 +12,7 @@ pub mod caption;
 pub mod chain;
 pub mod chain_event;
 mod compaction;
+pub mod condition;
 pub mod config;
 pub mod desired;
 pub mod details;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use quarry_core::primitives::{Amount, BlockHash};
 
+use super::condition::NodeCondition;
 use super::event::{Census, Event, NodeState, Pace};
 use super::topology::components;
 
@@ -16,6 +17,9 @@ pub struct ObservedNode {
     pub explorer: Option<String>,
     /// Why the node has failed.
     pub reason: Option<String>,
+    pub version: Option<String>,
+    /// Those of its latest `diagnosis` record, which hold only while it is up.
+    pub conditions: Vec<NodeCondition>,
     pub height: u32,
     pub tip: BlockHash,
     /// The nodes to which it is connected.
@@ -110,6 +114,8 @@ impl ObservedState {
                         state: NodeState::Starting,
                         explorer: None,
                         reason: None,
+                        version: None,
+                        conditions: Vec::new(),
                         height: 0,
                         tip: BlockHash::ZERO,
                         peers: BTreeSet::new(),
@@ -125,6 +131,14 @@ impl ObservedState {
                     node.reason.clone_from(reason);
                 });
             }
+            Event::Diagnosis {
+                node,
+                version,
+                conditions,
+            } => self.update(*node, |node| {
+                node.version.clone_from(version);
+                node.conditions.clone_from(conditions);
+            }),
             Event::Connection { a, b, connected } => {
                 for (node, peer) in [(*a, *b), (*b, *a)] {
                     self.update(node, |node| {

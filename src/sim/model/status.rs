@@ -9,6 +9,7 @@ use quarry_core::primitives::BlockHash;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::condition::NodeCondition;
 use super::event::{Census, NodeState, Pace};
 
 /// The state of the whole lab.
@@ -42,6 +43,11 @@ pub struct Status {
 }
 
 impl Status {
+    /// Returns the conditions of each node, with its number.
+    pub fn conditions(&self) -> impl Iterator<Item = (usize, &[NodeCondition])> {
+        self.nodes.iter().map(|it| (it.node, &it.conditions[..]))
+    }
+
     /// Returns the count of all nodes, if `nodes` is only a sample.
     pub fn census(&self) -> Option<&Census> {
         self.simulation.as_ref()?.census.as_ref()
@@ -108,6 +114,13 @@ pub struct NodeStatus {
     /// How far the node's clock is ahead of the lab's, in seconds. The lab subtracts this from the
     /// times of the node's events. It is null while the node is down.
     pub clock_offset: Option<f64>,
+    /// The version of Quarry that the node last ran, such as `0.2.0`. It is null for a simulated node,
+    /// and until the node has been up.
+    pub version: Option<String>,
+    /// The node's conditions, without those that the lab has caused on purpose. The array is empty
+    /// unless the node is up.
+    #[serde(default)]
+    pub conditions: Vec<NodeCondition>,
 }
 
 /// The state of a class.

@@ -183,7 +183,8 @@ pub(super) fn format_status(context: &Context, endpoint: &Endpoint, status: &Sta
         );
         let groups = table::census(status).map(|table| format!("{table}\n"));
         let groups = groups.unwrap_or_default();
-        format!("{groups}{nodes}\n{summary}\nDashboard: {url}{share}")
+        let conditions = table::conditions(status);
+        format!("{groups}{nodes}\n{summary}{conditions}\nDashboard: {url}{share}")
     };
     context.out.format(json, text)
 }

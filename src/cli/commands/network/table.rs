@@ -6,6 +6,8 @@ use console::{Alignment, measure_text_width, pad_str};
 use quarry_core::util::format;
 use quarry_core::util::input::escape_controls;
 use quarry_lab::directory::{ClassName, Endpoint};
+use quarry_node::network::Condition;
+use quarry_sim::model::condition;
 use quarry_sim::model::names::format_groups;
 use quarry_sim::model::status::{ClassStatus, NodeStatus, Status};
 
@@ -14,22 +16,45 @@ use crate::cli::published;
 /// Maximum number of tips in the row of a group.
 const MAX_LISTED_TIPS: usize = 2;
 
-/// Formats one row per node, below a header.
-pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
-    rows(nodes, "  ", true)
+/// The columns that a narrow terminal can do without.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Extras {
+    None,
+    Explorers,
+    ExplorersAndVersions,
 }
 
-/// Like [`nodes`], for a terminal with `width` columns. If necessary, the columns move
-/// closer together, and then the explorers are left out.
+/// Formats one row per node, below a header.
+pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
+    rows(nodes, "  ", Extras::ExplorersAndVersions)
+}
+
+/// Like [`nodes`], for a terminal with `width` columns. If necessary, the versions are left out,
+/// the columns move closer together, and then the explorers are left out.
 pub(super) fn nodes_within(nodes: &[NodeStatus], width: usize) -> String {
     // The reason why a node is down may be cut.
     let fits = |table: &String| {
         let mut rows = table.lines().skip(1).zip(nodes);
         rows.all(|(row, node)| !node.up || measure_text_width(row) <= width)
     };
-    let tables = [("  ", true), (" ", true), ("  ", false)].into_iter();
-    let mut tables = tables.map(|(gap, has_explorers)| rows(nodes, gap, has_explorers));
-    tables.find(fits).unwrap_or_else(|| rows(nodes, " ", false))
+    let layouts = [
+        ("  ", Extras::ExplorersAndVersions),
+        ("  ", Extras::Explorers),
+        (" ", Extras::Explorers),
+        ("  ", Extras::None),
+    ];
+    let mut tables = layouts
+        .iter()
+        .map(|(gap, extras)| rows(nodes, gap, *extras));
+    tables
+        .find(fits)
+        .unwrap_or_else(|| rows(nodes, " ", Extras::None))
+}
+
+/// Formats the nodes' conditions, each on a line of its own after a line break.
+pub(super) fn conditions(status: &Status) -> String {
+    let lines = condition::in_full(status.conditions());
+    lines.iter().map(|line| format!("\n{line}")).collect()
 }
 
 /// One node of a large simulation has a share that would be rounded to nothing.
@@ -40,8 +65,16 @@ fn percent(fraction: f64) -> String {
     format!("{:.1}%", fraction * 100.0)
 }
 
-fn rows(nodes: &[NodeStatus], gap: &str, has_explorers: bool) -> String {
-    let has_explorers = has_explorers && published::port() != Some(0);
+fn rows(nodes: &[NodeStatus], gap: &str, extras: Extras) -> String {
+    let has_explorers = extras >= Extras::Explorers && published::port() != Some(0);
+    let versions = nodes.iter().filter_map(|node| node.version.as_deref());
+    let version_width = versions.map(measure_text_width).max();
+    let version = |text: &str| match version_width {
+        Some(width) if extras == Extras::ExplorersAndVersions => {
+            format!("{gap}{text:<0$}", width.max("VERSION".len()))
+        }
+        _ => String::new(),
+    };
     let width = nodes
         .iter()
         .map(|node| measure_text_width(&node.name))
@@ -56,18 +89,26 @@ fn rows(nodes: &[NodeStatus], gap: &str, has_explorers: bool) -> String {
         String::new()
     };
     let mut lines = vec![format!(
-        "{:>digits$}{gap}{:<width$}{gap}{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{explorer}",
-        "NODE", "NAME", "HEIGHT", "TIP", "PEERS", "SHARE", "FOUND"
+        "{:>digits$}{gap}{:<width$}{gap}{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{}{explorer}",
+        "NODE",
+        "NAME",
+        "HEIGHT",
+        "TIP",
+        "PEERS",
+        "SHARE",
+        "FOUND",
+        version("VERSION")
     )];
     for node in nodes {
         let state = match &node.reason {
             _ if node.up => format!(
-                "{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{gap}{}",
+                "{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{}{gap}{}",
                 node.height,
                 format::tail(&node.tip.to_string()),
                 node.peers.len(),
                 percent(node.hash_share),
                 node.blocks_found,
+                version(node.version.as_deref().unwrap_or("-")),
                 node.explorer
                     .as_deref()
                     .filter(|_| has_explorers)
@@ -169,10 +210,13 @@ pub(super) fn summary(status: &Status) -> String {
     };
     let down = status.nodes.iter().filter(|node| !node.up);
     let down: f64 = down.map(|node| node.hash_share).sum();
+    let mut conditions = status.nodes.iter().flat_map(|node| &node.conditions);
+    let is_slow = conditions.any(|it| it.name == Condition::SLOW_BLOCKS);
     let mining = match status.block_time {
         Some(_) if status.mining && down > 0.001 => {
             format!("{} of the hash rate is down", percent(down))
         }
+        Some(_) if status.mining && is_slow => "blocks are slow".to_owned(),
         Some(seconds) if status.mining => format!("a block every {seconds} s"),
         Some(_) => "mining is paused".to_owned(),
         None => "blocks on request".to_owned(),
@@ -182,6 +226,8 @@ pub(super) fn summary(status: &Status) -> String {
         [] => format!("{tips}, {mining}"),
         groups => format!("cut: nodes {} ({tips}), {mining}", format_groups(groups)),
     };
+    let network = [vec![network], condition::brief(status.conditions())];
+    let network = network.concat().join("; ");
     match &status.simulation {
         Some(simulation) => {
             let (time, pace) = (format::duration(simulation.time as u64), simulation.pace());
@@ -250,6 +296,49 @@ mod tests {
         ];
         assert_eq!(table.lines().skip(1).collect::<Vec<_>>(), expected);
         assert!(table.starts_with("NODE  NAME      HEIGHT"), "{table}");
+    }
+
+    #[test]
+    fn table_has_the_versions_and_the_summary_agrees_with_the_conditions() {
+        let node = |number: usize, version: &str, names: &[&str]| {
+            let condition =
+                |name| json!({ "name": name, "cause": "why", "remedy": "how", "blocking": false });
+            json!({
+                "node": number, "name": "slate", "up": true, "state": "up", "height": 1,
+                "tip": "a".repeat(64), "peers": [], "hash_share": 0.5, "blocks_found": 0,
+                "color": "", "explorer": "http://x/", "version": version,
+                "conditions": names.iter().map(condition).collect::<Vec<_>>(),
+            })
+        };
+        let status: Status = serde_json::from_value(json!({
+            "dashboard": "", "ready": true, "chain": "dev", "block_time": 2, "mining": true,
+            "attached": true, "traffic": 0, "partition": [],
+            "nodes": [node(1, "0.7.0", &["slow_blocks"]), node(2, "0.8.0-rc.1", &["alone", "slow_blocks"])],
+        }))
+        .unwrap();
+        let table = nodes(&status.nodes);
+        let ends = [
+            "FOUND  VERSION     EXPLORER",
+            "0  0.7.0       http://x/",
+            "0  0.8.0-rc.1  http://x/",
+        ];
+        assert!(
+            table.lines().zip(ends).all(|(row, end)| row.ends_with(end)),
+            "{table}"
+        );
+        let narrow = nodes_within(&status.nodes, 70);
+        assert!(
+            narrow.contains("http") && !narrow.contains("0.7.0"),
+            "{narrow}"
+        );
+        assert_eq!(
+            summary(&status),
+            "one tip, blocks are slow; nodes 1-2 report slow_blocks; node 2 reports alone"
+        );
+        assert_eq!(
+            conditions(&status),
+            "\nnodes 1-2 report slow_blocks: why; how\nnode 2 reports alone: why; how"
+        );
     }
 
     #[test]

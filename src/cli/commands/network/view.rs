@@ -88,9 +88,10 @@ impl<'a> View<'a> {
             };
             let groups = table::census(status).map(|table| format!("{table}\n"));
             screen.set_status(format!(
-                "{}{}\n{} | {keys}, {quit}{time_keys}",
+                "{}{}{}\n{} | {keys}, {quit}{time_keys}",
                 groups.unwrap_or_default(),
                 table::nodes_within(&status.nodes, screen::width()),
+                table::conditions(status),
                 table::summary(status)
             ));
         }
@@ -110,6 +111,7 @@ impl<'a> View<'a> {
                 }
                 self.print_node(*node, 0)?;
             }
+            Event::Diagnosis { node, .. } => self.print_change(*node, 0)?,
             Event::Connection { a, b, .. } => {
                 for node in [*a, *b] {
                     self.print_change(node, 0)?;
@@ -306,6 +308,8 @@ impl<'a> View<'a> {
                 "blocks_found": node.blocks_found,
                 "explorer": explorer,
                 "datadir": self.datadirs.get(number - 1),
+                "version": node.version,
+                "conditions": node.conditions,
             })
         };
         let text = || {
@@ -314,9 +318,11 @@ impl<'a> View<'a> {
                 count => format!(", REORG: {count} replaced"),
             };
             let (height, tip, peers) = (node.height, format::tail(&tip), node.peers.len());
+            let names = node.conditions.iter().map(|it| format!(", {}", it.name));
+            let conditions: String = names.collect();
             let comma = if explorer.is_empty() { "" } else { ", " };
             format!(
-                "node {number}: height {height}, tip {tip}, peers: {peers}{reorg}{comma}{explorer}"
+                "node {number}: height {height}, tip {tip}, peers: {peers}{reorg}{conditions}{comma}{explorer}"
             )
         };
         out.show_line(json, text)

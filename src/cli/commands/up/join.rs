@@ -92,7 +92,7 @@ pub(super) fn with_remembered(
             "to find LAN nodes, delete the lines `peer` and `no-mdns` in {file}, and restart the \
              node"
         );
-        Condition::new("remembered_setting", cause, remedy)
+        Condition::new(Condition::REMEMBERED_SETTING, cause, remedy)
     });
     let peers = settings.peer.get_or_insert_default();
     for peer in inviters {

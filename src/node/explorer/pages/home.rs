@@ -41,9 +41,7 @@ pub(super) async fn home(
         let body = html! {
             h1.visually-hidden { "Overview" }
             @for it in site.context.network.iter().flat_map(|it| it.conditions(reader)) {
-                // The others can quote an address or a path.
-                @let public = [Condition::BEHIND, Condition::SLOW_BLOCKS];
-                @let is_shown = is_local || public.contains(&&*it.name);
+                @let is_shown = is_local || Condition::is_public(&it.name);
                 p.notice { (it.name) ": " @if is_shown { (it) } @else { "see `quarry status`" } }
             }
             (tiles(site, &tip))

@@ -86,7 +86,7 @@ impl PeerClocks {
             "this node's clock is {offset} {direction} that of the peer at {ip}, so {effect}"
         );
         let remedy = "check the clocks of both machines";
-        Some(Condition::new("wrong_clock", cause, remedy))
+        Some(Condition::new(Condition::WRONG_CLOCK, cause, remedy))
     }
 }
 
@@ -123,7 +123,7 @@ pub(crate) fn future_tip(reader: &ChainReader, now: u64, flags: &str) -> Option<
     );
     Some(Condition {
         topic: Some("future tip"),
-        ..Condition::new("wrong_clock", cause, remedy)
+        ..Condition::new(Condition::WRONG_CLOCK, cause, remedy)
     })
 }
 

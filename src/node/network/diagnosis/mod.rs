@@ -229,17 +229,17 @@ fn obstacle(ctx: &Context, sync: &SyncDriver, peer: &Peer, our_work: Work) -> Op
 fn describe(obstacle: Obstacle) -> Condition {
     let (name, cause, remedy) = match obstacle {
         Obstacle::FutureBlock => (
-            "wrong_clock",
+            Condition::WRONG_CLOCK,
             "a peer's chain has blocks dated too far in the future (time-too-new)",
             "check the clock of this machine and of the peer",
         ),
         Obstacle::InvalidBlock => (
-            "invalid_chain",
+            Condition::INVALID_CHAIN,
             "a peer's chain has more work, but contains a block that this node considers invalid",
             "if invalidateblock was used, reconsiderblock undoes it",
         ),
         Obstacle::LowWork => (
-            "low_work_chain",
+            Condition::LOW_WORK_CHAIN,
             "a peer's chain has less work than --minimum-chain-work requires",
             "wait for a peer with that much work",
         ),

@@ -3,6 +3,7 @@
 import { branchWith, countNodes } from "../model/census.js";
 import { h } from "../common/dom.js";
 import { byWork } from "../model/model.js";
+import { LATE_SECONDS } from "../model/snapshot.js";
 import { icon } from "../common/widgets.js";
 import { clock, count, list, names } from "../common/words.js";
 
@@ -16,10 +17,12 @@ import { clock, count, list, names } from "../common/words.js";
 const LOOKS = /** @type {const} */ ({
   waiting: ["info", "muted"],
   agreed: ["check", "good"],
+  impaired: ["warning", "warn"],
   split: ["cut", "warn"],
   forked: ["fork", "warn"],
   withheld: ["withheld", "warn"],
   reorg: ["reorg", "accent"],
+  stuck: ["warning", "bad"],
   gone: ["warning", "bad"],
 });
 
@@ -27,8 +30,6 @@ const LOOKS = /** @type {const} */ ({
 const REORG_SECONDS = 3;
 /** It also stays until this many further blocks have been found. */
 const REORG_BLOCKS = 2;
-/** A block that some nodes still lack after this many seconds becomes the headline. */
-const LATE_SECONDS = 1.5;
 
 const MAX_COUNTED_BRANCHES = 3;
 
@@ -49,6 +50,43 @@ function absences({ nodes, running }) {
   return Object.entries(reasons)
     .map(([reason, absent]) => (absent.length ? ` ${names(absent)} ${be(absent)} ${reason}.` : ""))
     .join("");
+}
+
+/**
+ * Names the nodes that cannot follow the others, and quotes the first of them.
+ * @param {View} view
+ * @returns {Summary | undefined}
+ */
+function stuck({ snapshot }) {
+  const nodes = snapshot.running.filter(({ isStuck }) => isStuck);
+  const condition = nodes[0]?.conditions.find(({ blocking }) => blocking);
+  if (!condition) return undefined;
+  const [first, ...others] = nodes;
+  const letter = snapshot.branchOf(first)?.letter;
+  const where = letter ? `on branch ${letter}` : `at block ${first.tip?.height ?? 0}`;
+  let title = others.length ? `${names(nodes)} are stuck.` : `${first.name} is stuck ${where}.`;
+  if (nodes.every(({ conditions }) => conditions.some(({ name }) => name === "alone")))
+    title = `${names(nodes)} ${others.length ? "have" : "has"} no peers.`;
+  if (snapshot.groups.length) title += " The network is split.";
+  return {
+    state: "stuck",
+    title: title + absences(snapshot),
+    reason: `${first.name} reports ${condition.name}: ${condition.cause}; ${condition.remedy}.`,
+  };
+}
+
+/**
+ * Quotes a condition that the headline has not explained, after a space.
+ * @param {Snapshot} snapshot
+ */
+function otherConditions({ running }) {
+  const [first, ...others] = running.filter((node) => node.conditions.length && !node.isStuck);
+  if (!first) return "";
+  const more = others.length
+    ? ` ${count(others.length, "other node")} also ${others.length > 1 ? "have conditions" : "has a condition"}.`
+    : "";
+  const [{ name, cause }] = first.conditions;
+  return ` ${first.name} reports ${name}: ${cause}.${more}`;
 }
 
 /** @param {View} view @returns {Summary} */
@@ -137,7 +175,8 @@ function recentReorg({ snapshot, story, model }) {
   const last = story.events.findLast(
     (event) => event.t <= now && (event.reorg || event.kind === "cut"),
   );
-  if (!last?.reorg || !snapshot.tip) return undefined;
+  // A node that has marked a block invalid connects none, and does not follow the others.
+  if (!last?.reorg?.connected || !snapshot.tip) return undefined;
   const { fork_height, disconnected, connected } = last.reorg;
   if (
     now - last.t > REORG_SECONDS * model.second * Math.min(disconnected, 3) &&
@@ -215,6 +254,26 @@ function summarize(view) {
       : "Select a node to start it.";
     return { state: "gone", title: "No node is running.", reason };
   }
+  const summary = stuck(view) ?? progress(view, tip);
+  const isImpaired = nodes.some(
+    ({ state, conditions }) => conditions.length || (state !== "up" && state !== "starting"),
+  );
+  return {
+    state: summary.state === "agreed" && isImpaired ? "impaired" : summary.state,
+    title: summary.title,
+    reason: summary.reason + otherConditions(snapshot),
+  };
+}
+
+/**
+ * Describes a running network in which no node is stuck.
+ * @param {View} view
+ * @param {Block} tip
+ * @returns {Summary}
+ */
+function progress(view, tip) {
+  const { snapshot, model } = view;
+  const { nodes, running } = snapshot;
   if (snapshot.branches.length > 1) return fork(view);
   const secret = withholding(view, tip);
   if (secret) return secret;
@@ -245,7 +304,7 @@ function summarize(view) {
     recentReorg(view) ?? {
       state: "agreed",
       title: `${all} on one chain.${absences(snapshot)}`,
-      reason: `${found}, and ${behind.length ? `it ${reach}` : "every node has it"}.`,
+      reason: `${found}, and ${behind.length ? `it ${reach}` : `every${kind} node has it`}.`,
     }
   );
 }

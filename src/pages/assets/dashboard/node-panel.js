@@ -36,11 +36,16 @@ const UNAVAILABLE =
   "Stop, Kill and Start are unavailable: the lab did not start this node. A node that returns rejoins by itself.";
 
 /** @param {LabNode} node */
-export function stateBadge({ state, isAttacker, isAway }) {
+export function stateBadge({ state, isAttacker, isAway, isStuck }) {
+  if (isStuck) return h("span.badge.bad", null, "stuck");
   if (state === "up" && isAttacker) return h("span.badge.bad", null, "attacker");
   if (state === "up" && isAway) return h("span.badge.warn", null, "left the network");
   return h(`span.badge${TONES[state]}`, null, state === "unresponsive" ? "not responding" : state);
 }
+
+/** @param {import("../model/records.js").Condition} condition */
+export const conditionBadge = ({ name, blocking }) =>
+  h(blocking ? "span.badge.bad" : "span.badge.warn", null, name);
 
 /** @param {View} view @param {LabNode} node */
 export function tipOpener(view, node) {
@@ -167,6 +172,9 @@ function walletFacts({ model, snapshot, queries, isSaved }, { node, tip, balance
   ];
 }
 
+/** @param {LabNode} node @returns {[string, string][]} */
+const versionFacts = ({ version }) => (version ? [["Version", version]] : []);
+
 /** @param {View} view @param {string} id */
 export function nodePanel(view, id) {
   const { snapshot, model } = view;
@@ -202,6 +210,9 @@ export function nodePanel(view, id) {
         isReachable && explorerLink(view, self.explorer, ""),
       ),
       self.reason && h("p.reason", null, self.reason),
+      self.conditions.map((condition) =>
+        h("p.condition", null, conditionBadge(condition), ` ${condition.cause}; ${condition.remedy}`),
+      ),
       facts([
         ["Tip", tipOpener(view, self)],
         [
@@ -218,6 +229,7 @@ export function nodePanel(view, id) {
             ? "None: its strategy decides when the others receive its blocks."
             : h("span.chips", null, links),
         ],
+        ...versionFacts(self),
       ]),
     ),
     view.hasAccess &&

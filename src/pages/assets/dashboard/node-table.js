@@ -1,7 +1,7 @@
 // The table of all nodes.
 
 import { h } from "../common/dom.js";
-import { stateBadge, tipOpener } from "./node-panel.js";
+import { conditionBadge, stateBadge, tipOpener } from "./node-panel.js";
 import { minedBlocks } from "../model/statistics.js";
 import { nodeChip } from "../common/widgets.js";
 import { holdings, percent } from "../common/words.js";
@@ -22,18 +22,20 @@ export function nodeTable(view) {
     if (snapshot.stateOf(block) === "stale") counts.stale++;
   }
   const hasBalances = snapshot.nodes.some((node) => node.balance);
+  const hasVersions = snapshot.nodes.some((node) => node.version);
   const rows = snapshot.nodes.map((node) => {
     const { peers, found, stale } = tally.get(node.node) ?? {};
     const cells = [
       node.node,
       nodeChip(view, node.node),
-      stateBadge(node),
+      [stateBadge(node), node.conditions.map((condition) => [" ", conditionBadge(condition)])],
       tipOpener(view, node),
       peers,
       view.model.hasMiners ? percent(node.share) : "–",
       found,
       stale,
       ...(hasBalances ? [node.balance ? holdings(node.balance) : "–"] : []),
+      ...(hasVersions ? [node.version ?? "–"] : []),
     ];
     return h(
       "tr",
@@ -51,6 +53,7 @@ export function nodeTable(view) {
     "Found",
     "Stale",
     ...(hasBalances ? ["Balance"] : []),
+    ...(hasVersions ? ["Version"] : []),
   ];
   return h(
     "table",

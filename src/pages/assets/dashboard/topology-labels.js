@@ -50,7 +50,7 @@ export const DOWN_STATES = {
   unresponsive: "not responding",
 };
 
-const ROLE_NOTES = { attacker: "attacker", away: "left the network" };
+const ROLE_NOTES = { attacker: "attacker", away: "left the network", stuck: "stuck" };
 
 const ruler = /** @type {CanvasRenderingContext2D} */ (
   document.createElement("canvas").getContext("2d")
@@ -94,7 +94,8 @@ export const statusOf = (node) =>
   node.state === "up" ? `#${node.tip?.height ?? 0}` : (DOWN_STATES[node.state] ?? node.state);
 
 /** @param {LabNode} node */
-export const roleOf = ({ isAttacker, isAway }) => (isAttacker ? "attacker" : isAway && "away");
+export const roleOf = ({ isAttacker, isAway, isStuck }) =>
+  isAttacker ? "attacker" : isAway ? "away" : isStuck && "stuck";
 
 /**
  * Returns the delay and the bandwidth of a link, without a delay of zero beside a bandwidth.

@@ -30,7 +30,8 @@ function markers({ snapshot }) {
         ? snapshot.branches.find((other) => other.tip === tip)
         : undefined;
     const noun = snapshot.census ? "sampled node" : "node";
-    const short = nodes.length === 1 ? nodes[0].name : count(nodes.length, noun);
+    const several = isDown ? nodes.length : count(nodes.length, noun);
+    const short = nodes.length === 1 ? nodes[0].name : several;
     const chips = nodes.map(({ label, color }) => ({ text: label, color }));
     let title =
       nodes.length === snapshot.nodes.length && nodes.length > 1
@@ -41,7 +42,7 @@ function markers({ snapshot }) {
     if (branch) title = `Branch ${branch.letter} · ${count(branch.blocks.length, "block")}`;
     return {
       hash: tip.hash,
-      short: branch ? `${branch.letter}: ${short}` : `${short}${isDown ? " (down)" : ""}`,
+      short: branch ? `${branch.letter}: ${short}` : `${short}${isDown ? " down" : ""}`,
       title,
       chips,
     };

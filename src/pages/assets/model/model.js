@@ -33,6 +33,7 @@ import { History } from "./history.js";
  *
  * @typedef {object} NodeHistory
  * @property {History<import("./records.js").NodeRecord>} record
+ * @property {History<import("./records.js").DiagnosisRecord>} diagnosis
  * @property {History<Block>} tip
  * @property {History<import("./records.js").BalanceRecord>} balance
  * @property {History<import("./records.js").StudentRecord>} student
@@ -267,6 +268,9 @@ export class Model {
           explorer: record.state === "up" ? `explorer/${record.node}/` : null,
         });
         break;
+      case "diagnosis":
+        this.#node(record.node).diagnosis.set(t, record);
+        break;
       case "link":
         this.#link(record).record.set(t, record);
         break;
@@ -368,6 +372,7 @@ export class Model {
   #node(node) {
     return entry(this.nodes, node, () => ({
       record: new History(),
+      diagnosis: new History(),
       tip: new History(),
       balance: new History(),
       student: new History(),

@@ -8,6 +8,9 @@
  *   started_at: number, version: string, attached: boolean}} LabRecord
  * @typedef {{type: "node", node: number, name: string, color: string, state: NodeState,
  *   explorer: string | null, reason: string | null}} NodeRecord
+ * @typedef {{name: string, cause: string, remedy: string, blocking: boolean}} Condition
+ * @typedef {{type: "diagnosis", node: number, version: string | null, conditions: Condition[]}}
+ *   DiagnosisRecord
  * @typedef {{type: "link", a: number, b: number, latency_ms: number, jitter_ms: number,
  *   bandwidth: number | null, up: boolean}} LinkRecord
  * @typedef {{type: "shares", shares: number[], mining: boolean}} SharesRecord
@@ -50,7 +53,7 @@
  *   response: {node: number, accepted: boolean, reason: string | null} | null}} InspectionRecord
  *
  * @typedef {{t: number} & (LabRecord | NodeRecord | LinkRecord | SharesRecord | ReorgRecord
- *   | PaymentRecord | CaptionRecord | SpeedRecord | CensusRecord
+ *   | PaymentRecord | CaptionRecord | SpeedRecord | CensusRecord | DiagnosisRecord
  *   | ClassRecord | StudentRecord | BalanceRecord | TaskRecord | InspectionRecord
  *   | {type: "tally", step: number, counts: number[]}
  *   | {type: "attackers", nodes: number[]}

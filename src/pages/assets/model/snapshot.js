@@ -6,7 +6,8 @@ import { byWork, entry } from "./model.js";
  * @typedef {import("./model.js").Block} Block
  * @typedef {import("./records.js").NodeRecord & {tip: Block | undefined, share: number, side:
  *   number, label: string, balance: import("./records.js").BalanceRecord | undefined,
- *   isStudent: boolean, isAway: boolean, isAttacker: boolean}} LabNode
+ *   isStudent: boolean, isAway: boolean, isAttacker: boolean, isStuck: boolean,
+ *   version: string | null, conditions: import("./records.js").Condition[]}} LabNode
  * @typedef {"connected" | "connecting" | "cut" | "down"} LinkState
  * @typedef {import("./records.js").LinkRecord & {key: string, state: LinkState}} Link
  *
@@ -20,6 +21,9 @@ import { byWork, entry } from "./model.js";
 
 /** A branch that falls further behind gives up the top lane of the tree. */
 const TRUNK_MAX_DEFICIT = 6;
+
+/** A block that a node still lacks after this many seconds is late. */
+export const LATE_SECONDS = 1.5;
 
 /** A partition can list 100,000 nodes. @type {WeakMap<number[][], Map<number, number>>} */
 const knownSides = new WeakMap();
@@ -78,6 +82,7 @@ export class Snapshot {
     for (const [node, history] of model.nodes) {
       const record = history.record.at(t);
       const student = history.student.at(t);
+      const diagnosis = history.diagnosis.at(t);
       const [isAway, isAttacker] = [student?.away ?? false, this.attackers.includes(node)];
       const side = sides.get(node) ?? (isAway || isAttacker ? 0 : this.groups.length);
       if (record && !student?.removed)
@@ -92,6 +97,9 @@ export class Snapshot {
           isStudent: student !== undefined,
           isAway,
           isAttacker,
+          isStuck: false,
+          version: diagnosis?.version ?? null,
+          conditions: (record.state === "up" && diagnosis?.conditions) || [],
         });
     }
     this.nodes.sort((a, b) => a.node - b.node);
@@ -114,6 +122,7 @@ export class Snapshot {
     this.tip = [...this.tips.keys()].at(0);
     for (let block = this.tip; block; block = this.blocks.get(block.parent)) this.best.add(block);
     this.#findBranches();
+    this.#findStuckNodes();
   }
 
   /** The latest inspection of a real payment, and the latest falsified copy since then. */
@@ -254,6 +263,23 @@ export class Snapshot {
     let at = tip;
     for (; at && isPrivate(at); at = this.blocks.get(at.parent)) this.withheld.add(at);
     return at;
+  }
+
+  /** Marks the nodes that say why they cannot follow, and have no peer or lack their side's best tip. */
+  #findStuckNodes() {
+    /** @param {LabNode} node */
+    const isBlocked = (node) => node.conditions.some(({ blocking }) => blocking);
+    if (!this.honest.some(isBlocked)) return;
+    const now = Math.min(this.t, this.model.now);
+    for (const part of this.parts) {
+      const [best] = part.flatMap(({ tip }) => tip ?? []).sort(byWork);
+      for (const node of part.filter(isBlocked)) {
+        const { tip, conditions } = node;
+        const isOnItsWay = best?.parent === tip?.hash && now - best?.t <= LATE_SECONDS;
+        const lags = !!tip && byWork(best, tip) < 0 && !isOnItsWay;
+        node.isStuck = lags || conditions.some(({ name }) => name === "alone");
+      }
+    }
   }
 
   #findBranches() {

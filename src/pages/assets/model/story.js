@@ -86,6 +86,9 @@ export class Story {
         });
         break;
       }
+      case "diagnosis":
+        this.#diagnosed(t, record);
+        break;
       case "link": {
         const isNew = model.links.get(linkKey(record.a, record.b))?.record.values.length === 1;
         if (isNew && model.census.latest) break;
@@ -213,6 +216,31 @@ export class Story {
         this.#add(t, "warning", text, { kind: "transaction", id: tx.txid });
         break;
       }
+    }
+  }
+
+  /**
+   * Reports the start and the end of each condition, but not a change of its figures.
+   * @param {number} t
+   * @param {import("./records.js").DiagnosisRecord} record
+   */
+  #diagnosed(t, { node, conditions }) {
+    const history = this.model.nodes.get(node);
+    const before = history?.diagnosis.values.at(-2)?.conditions ?? [];
+    /** @param {typeof conditions} some @param {typeof conditions} others */
+    const only = (some, others) => some.filter((a) => others.every((b) => a.name !== b.name));
+    for (const { name, cause } of only(conditions, before)) {
+      const event = this.#merge(t, "warning", `condition ${name}`, CROWD_SECONDS, node);
+      const what = new Set(event.nodes).size > 1 ? name : `${name}: ${cause}`;
+      event.text = `${this.#names(event.nodes)} reported ${what}.`;
+      event.subject = { kind: "node", id: String(node) };
+    }
+    // A node that starts again has not been queried yet.
+    if (history?.record.latest?.state !== "up") return;
+    for (const { name } of only(before, conditions)) {
+      const event = this.#merge(t, "info", `ended ${name}`, CROWD_SECONDS, node);
+      event.text = `The condition ${name} ended for ${this.#names(event.nodes)}.`;
+      event.subject = { kind: "node", id: String(node) };
     }
   }
 

@@ -1,0 +1,190 @@
+//! Logs what each node says of itself: its version and its conditions.
+//!
+//! The node alone decides its conditions. The lab only leaves out those that it has caused on
+//! purpose, whose remedies would undo the user's action, and those that have ended already.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use quarry_core::util::sync::lock;
+use quarry_node::network::Condition;
+use quarry_node::rpc::results::{GetBlockchainInfo, GetNetworkInfo};
+use quarry_sim::model::condition::NodeCondition;
+use quarry_sim::model::event::Event;
+use quarry_sim::model::log::Log;
+use serde_json::json;
+
+use super::client::NodeClient;
+use super::controls;
+use super::parallel::for_each;
+use super::reconciler::Reconciler;
+
+/// Interval between two queries of a node, which is that of an idle lab node's own diagnosis.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// In a large lab, the interval is this long per node.
+const INTERVAL_PER_NODE: Duration = Duration::from_millis(30);
+/// Timeout of one call. A frozen node delays the next round by this much.
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// A shorter condition is not logged, so that an ordinary start or reconnection shows none.
+const MIN_AGE: Duration = Duration::from_millis(1500);
+
+/// When the lab first saw each of a node's present conditions, by name.
+#[derive(Default)]
+pub(super) struct Onsets(HashMap<String, Instant>);
+
+impl Onsets {
+    /// Records the present conditions, and keeps those that have lasted.
+    fn retain_lasting(&mut self, conditions: &mut Vec<NodeCondition>, now: Instant) {
+        self.0
+            .retain(|name, _| conditions.iter().any(|it| it.name == *name));
+        conditions.retain(|it| now - *self.0.entry(it.name.clone()).or_insert(now) >= MIN_AGE);
+    }
+}
+
+/// What the lab knows about a node's surroundings.
+#[derive(Clone, Copy)]
+struct Situation {
+    /// The lab allows the node no running peer.
+    is_isolated: bool,
+    /// The node has reported a peer, which its diagnosis may not have noticed yet.
+    has_peers: bool,
+    /// The lab has paused the miners, or divided them by a partition.
+    lacks_hash_rate: bool,
+}
+
+impl Situation {
+    fn accounts_for(self, condition: &Condition) -> bool {
+        match &*condition.name {
+            Condition::ALONE | Condition::REMEMBERED_SETTING => self.is_isolated || self.has_peers,
+            Condition::SLOW_BLOCKS => self.lacks_hash_rate,
+            _ => false,
+        }
+    }
+}
+
+/// Returns the conditions of `node` for which the lab's own actions do not account.
+pub(super) fn unexplained(
+    reconciler: &Reconciler,
+    node: usize,
+    conditions: &[Condition],
+) -> Vec<NodeCondition> {
+    if conditions.is_empty() {
+        return Vec::new();
+    }
+    let cluster = &reconciler.cluster;
+    let has_peers = cluster
+        .log
+        .observed(|observed| observed.node(node).is_some_and(|it| !it.peers.is_empty()));
+    // A scenario in another process sets links and hash rates of which this lab knows nothing.
+    let is_borrowed = reconciler.is_scenario_running();
+    let has_no_link = reconciler.sides().contains(&vec![node]);
+    let desired = reconciler.desired();
+    let is_paused = !desired.mining && !cluster.lacks_miners();
+    let situation = Situation {
+        is_isolated: is_borrowed || has_no_link && !controls::is_open(cluster, &desired),
+        has_peers,
+        lacks_hash_rate: is_borrowed || is_paused || !desired.groups.is_empty(),
+    };
+    conditions
+        .iter()
+        .filter(|it| !situation.accounts_for(it))
+        .map(|it| NodeCondition {
+            name: it.name.clone(),
+            cause: it.cause.clone(),
+            remedy: it.remedy.clone(),
+            blocking: it.is_blocking(),
+        })
+        .collect()
+}
+
+/// Returns the [`unexplained`] conditions that a node has now, if it responds.
+pub(super) fn query(reconciler: &Reconciler, client: &NodeClient) -> Option<Vec<NodeCondition>> {
+    let chain: GetBlockchainInfo = client
+        .get_within("getblockchaininfo", json!([]), CALL_TIMEOUT)
+        .ok()?;
+    Some(unexplained(reconciler, client.number, &chain.conditions))
+}
+
+/// Logs the version of a node that is coming up. The conditions of its earlier run end.
+pub(super) fn log_version(log: &Log, client: &NodeClient) {
+    let info = client.get::<GetNetworkInfo>("getnetworkinfo", json!([]));
+    log.push(Event::Diagnosis {
+        node: client.number,
+        version: info.ok().and_then(|info| info.quarry_version()),
+        conditions: Vec::new(),
+    });
+}
+
+/// Queries the running nodes, and logs each list of conditions that has changed.
+pub(super) fn update(reconciler: &Reconciler) {
+    let log = &reconciler.cluster.log;
+    for_each(&reconciler.cluster.clients(), |client| {
+        let node = client.number;
+        // The lock keeps two updates in the order of their responses.
+        let mut onsets = lock(&client.onsets);
+        let mut conditions = query(reconciler, client)?;
+        onsets.retain_lasting(&mut conditions, Instant::now());
+        let version = log.observed(|observed| {
+            let logged = observed.node(node)?;
+            (logged.conditions != conditions).then(|| logged.version.clone())
+        })?;
+        log.push(Event::Diagnosis {
+            node,
+            version,
+            conditions,
+        });
+        Some(())
+    });
+}
+
+/// Keeps the logged conditions current, until the lab stops.
+pub(super) fn run(reconciler: &Reconciler) {
+    let cluster = &reconciler.cluster;
+    let scaled = || INTERVAL_PER_NODE.mul_f64(cluster.count() as f64);
+    while cluster.sleep(INTERVAL.max(scaled())).is_ok() {
+        update(reconciler);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_the_lab_has_caused_or_seen_end_is_left_out() {
+        let shown = |is_isolated, has_peers, lacks_hash_rate| {
+            let situation = Situation {
+                is_isolated,
+                has_peers,
+                lacks_hash_rate,
+            };
+            let mut names = vec!["alone", "slow_blocks", "low_disk_space"];
+            names.retain(|name| !situation.accounts_for(&Condition::new(name, "", "")));
+            names.join(" ")
+        };
+        assert_eq!(
+            shown(false, false, false),
+            "alone slow_blocks low_disk_space"
+        );
+        assert_eq!(shown(true, false, false), "slow_blocks low_disk_space");
+        assert_eq!(shown(false, true, false), "slow_blocks low_disk_space");
+        assert_eq!(shown(false, false, true), "alone low_disk_space");
+    }
+
+    #[test]
+    fn condition_is_logged_from_its_second_round_until_its_last() {
+        let (mut onsets, begin) = (Onsets::default(), Instant::now());
+        let rounds = [true, false, true, true, true, false, true];
+        let logged = (0..).zip(rounds).map(|(round, is_behind)| {
+            let mut conditions = Vec::from_iter(is_behind.then(|| NodeCondition {
+                name: "behind".to_owned(),
+                cause: format!("at block {round}"),
+                remedy: String::new(),
+                blocking: false,
+            }));
+            onsets.retain_lasting(&mut conditions, begin + INTERVAL * round);
+            conditions.len()
+        });
+        assert_eq!(logged.collect::<Vec<_>>(), [0, 0, 0, 1, 1, 0, 0]);
+    }
+}

@@ -1,0 +1,265 @@
+//! The action `heal`: restores the links, waits until the nodes follow one chain, and names those
+//! that do not.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use itertools::Itertools;
+use quarry_core::primitives::Work;
+use quarry_node::network::{Condition, SyncProgress};
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::Outcome;
+use quarry_sim::model::condition::{brief, in_full, subject};
+use quarry_sim::model::event::NodeState;
+use quarry_sim::model::names::format_groups;
+use quarry_sim::model::observed::ObservedState;
+
+use super::convergence::{self, Chains, Convergence};
+use super::diagnosis;
+use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
+
+/// How long a node's conditions can trail its state: the interval of its diagnosis, and a round trip
+/// to a peer. With less, `heal` would miss a new condition, or fail for one that has ended.
+const DIAGNOSIS_DELAY: Duration = Duration::from_secs(5);
+/// At the timeout, the nodes count as syncing if a tip has changed within this time.
+const STANDSTILL: Duration = Duration::from_secs(15);
+
+/// What one round of queries shows.
+#[derive(Clone, Copy)]
+struct Round {
+    convergence: Convergence,
+    /// A node with less work than its peers has a blocking condition.
+    is_blocked: bool,
+    /// That condition is `invalid_chain`, which waiting does not end.
+    is_rejecting: bool,
+}
+
+/// Decides when the wait ends. Its times count from the first round.
+#[derive(Default)]
+struct Watch {
+    /// A stuck node that mines can reach the work of the others before it reports its condition.
+    may_hide_stuck_node: bool,
+    rejecting_since: Option<Duration>,
+}
+
+impl Watch {
+    fn is_over(&mut self, now: Duration, round: Round) -> bool {
+        self.rejecting_since = round
+            .is_rejecting
+            .then(|| self.rejecting_since.unwrap_or(now));
+        match (round.convergence, self.rejecting_since) {
+            (_, Some(since)) => now - since >= DIAGNOSIS_DELAY,
+            (Convergence::Agreed, _) => true,
+            (Convergence::Pending, _) => false,
+            _ => !round.is_blocked && (!self.may_hide_stuck_node || now >= DIAGNOSIS_DELAY),
+        }
+    }
+}
+
+/// Waits until the nodes converge, so that the user's next command sees the reorg.
+pub(super) fn heal(reconciler: &Reconciler, with_students: bool) -> Result<Outcome, LabError> {
+    // Send every control again, which also undoes what the user has changed over RPC.
+    reconciler.forget_controls();
+    let outcome = if reconciler.change(|desired| Ok(desired.heal(with_students)))? {
+        "healed"
+    } else {
+        "not cut"
+    };
+    let state = wait(reconciler);
+    // The user's next `status` should have the conditions that this result quotes.
+    diagnosis::update(reconciler);
+    let down = reconciler.cluster.log.observed(describe_down);
+    Ok(Outcome::done(format!("{outcome}: {}{down}", state?)))
+}
+
+/// Returns the state that the nodes have reached, or fails if some stay apart.
+fn wait(reconciler: &Reconciler) -> Result<String, LabError> {
+    let cluster = &reconciler.cluster;
+    let (mut targets, mut first_round) = (BTreeMap::new(), None);
+    let mut watch = Watch {
+        // A scenario keeps its own timing.
+        may_hide_stuck_node: reconciler.desired().mining && !cluster.has_scenario,
+        ..Watch::default()
+    };
+    let (mut works, mut changed_at) = (Vec::new(), Instant::now());
+    let last = reconciler.poll(SETTLE_TIMEOUT, |desired| {
+        let clients = cluster.clients();
+        let sides = desired.components(clients.iter().map(|client| client.number));
+        let chains = convergence::query(&clients);
+        let present: Vec<Work> = chains.values().map(|chain| chain.chainwork).collect();
+        if present != works {
+            (works, changed_at) = (present, Instant::now());
+        }
+        let lagging = lagging(&chains, &sides);
+        let conditions = || lagging.iter().flat_map(|node| &chains[node].conditions);
+        let targets = desired.mining.then_some(&mut targets);
+        let round = Round {
+            convergence: convergence::compare(&chains, &sides, targets),
+            is_blocked: conditions().any(Condition::is_blocking),
+            is_rejecting: conditions().any(|it| it.name == Condition::INVALID_CHAIN),
+        };
+        let now = first_round.get_or_insert_with(Instant::now).elapsed();
+        watch.is_over(now, round).then_some((round, chains))
+    })?;
+    let agreement = match last {
+        None => {
+            let chains = convergence::query(&cluster.clients());
+            return describe_laggards(reconciler, &chains, changed_at.elapsed() < STANDSTILL);
+        }
+        Some((round, chains)) => match round.convergence {
+            Convergence::Agreed => " and have the same tip",
+            Convergence::Tie => ", and their branches have equal work: the next block decides",
+            Convergence::CaughtUp if !round.is_rejecting => " and have caught up",
+            _ => return describe_laggards(reconciler, &chains, true),
+        },
+    };
+    Ok(match &cluster.log.observed(ObservedState::components)[..] {
+        [] => "no node is running".to_owned(),
+        [_] => format!("all nodes are connected{agreement}"),
+        parts => format!(
+            "no running node or link joins nodes {}",
+            format_groups(parts)
+        ),
+    })
+}
+
+/// Returns the nodes that have less work than another node of their side.
+fn lagging(chains: &Chains, sides: &[Vec<usize>]) -> Vec<usize> {
+    let work = |node: &usize| chains.get(node).map(|chain| chain.chainwork);
+    let each = sides.iter().flat_map(|side| {
+        let most = side.iter().filter_map(work).max();
+        let is_lagging = move |node: &usize| work(node).is_some() && work(node) < most;
+        side.iter().copied().filter(is_lagging)
+    });
+    each.sorted().collect()
+}
+
+/// Returns the nodes outside the largest connected part of their side.
+fn unconnected(parts: &[Vec<usize>], sides: &[Vec<usize>]) -> Vec<usize> {
+    let each = sides.iter().flat_map(|side| {
+        let within = parts.iter().filter(|part| side.contains(&part[0]));
+        let largest = within.rev().max_by_key(|part| part.len());
+        let is_outside = move |node: &usize| largest.is_some_and(|part| !part.contains(node));
+        side.iter().copied().filter(is_outside)
+    });
+    each.sorted().collect()
+}
+
+/// Whether the node is fetching a better chain, however short its lead.
+fn is_downloading(sync: SyncProgress) -> bool {
+    sync.is_syncing() || !sync.is_behind() && sync.height < sync.target
+}
+
+/// Names the nodes that do not follow the others. That is no failure while they are syncing.
+fn describe_laggards(
+    reconciler: &Reconciler,
+    chains: &Chains,
+    has_progress: bool,
+) -> Result<String, LabError> {
+    let sides = reconciler.sides();
+    let parts = reconciler.cluster.log.observed(ObservedState::components);
+    let (unconnected, lagging) = (unconnected(&parts, &sides), lagging(chains, &sides));
+    let conditions: BTreeMap<_, _> = chains
+        .iter()
+        .map(|(node, it)| {
+            (
+                *node,
+                diagnosis::unexplained(reconciler, *node, &it.conditions),
+            )
+        })
+        .collect();
+    let mut blocked = lagging.clone();
+    blocked.retain(|node| conditions[node].iter().any(|it| it.blocking));
+    let is_syncing = has_progress || lagging.iter().any(|node| is_downloading(chains[node].sync));
+    // The node that knows the cause need not be the one that stays apart.
+    let reported = || conditions.iter().map(|(node, it)| (*node, &it[..]));
+    let (apart, how) = if !unconnected.is_empty() {
+        (unconnected, "without a connection to the others")
+    } else if !blocked.is_empty() {
+        (blocked, "on a chain with less work")
+    } else if lagging.is_empty() {
+        return Ok("the nodes are still connecting or syncing".to_owned());
+    } else if is_syncing {
+        let syncing = subject(&lagging, "is still syncing", "are still syncing");
+        return Ok([vec![syncing], brief(reported())].concat().join("; "));
+    } else {
+        (lagging, "on a chain with less work")
+    };
+    let mut lines = vec![format!("{} apart, {how}", subject(&apart, "stays", "stay"))];
+    lines.extend(in_full(reported()));
+    Err(LabError::Apart(lines.join("\n")))
+}
+
+/// Names the nodes that "all nodes" leaves out.
+fn describe_down(observed: &ObservedState) -> String {
+    let down: Vec<_> = (1..)
+        .zip(&observed.nodes)
+        .filter(|(number, it)| it.state != NodeState::Up && !observed.removed.contains(number))
+        .map(|(number, _)| number)
+        .collect();
+    if down.is_empty() || observed.running().next().is_none() {
+        return String::new();
+    }
+    format!("; {} not running", subject(&down, "is", "are"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Convergence::{Agreed, CaughtUp, Pending, Tie};
+    use super::*;
+
+    /// Returns the second at which the wait ends, if it does within the timeout.
+    fn end(is_mining: bool, at: impl Fn(u64) -> (Convergence, &'static str)) -> Option<u64> {
+        let mut watch = Watch {
+            may_hide_stuck_node: is_mining,
+            ..Watch::default()
+        };
+        (0..SETTLE_TIMEOUT.as_secs()).find(|second| {
+            let (convergence, name) = at(*second);
+            let round = Round {
+                convergence,
+                is_blocked: Condition::new(name, "", "").is_blocking(),
+                is_rejecting: name == Condition::INVALID_CHAIN,
+            };
+            watch.is_over(Duration::from_secs(*second), round)
+        })
+    }
+
+    #[test]
+    fn agreement_ends_the_wait_at_once() {
+        assert_eq!(end(true, |_| (Agreed, "")), Some(0));
+        assert_eq!(end(false, |_| (Tie, "")), Some(0));
+    }
+
+    #[test]
+    fn node_that_mines_its_own_branch_has_not_caught_up() {
+        assert_eq!(end(true, |_| (CaughtUp, "")), Some(5));
+        assert_eq!(end(true, |_| (CaughtUp, "wrong_clock")), None);
+        let late = |second| (CaughtUp, if second < 2 { "" } else { "invalid_chain" });
+        assert_eq!(end(true, late), Some(7));
+    }
+
+    #[test]
+    fn condition_that_ends_or_may_end_does_not_cut_the_wait_short() {
+        for (name, until) in [
+            ("invalid_chain", 3),
+            ("undelivered_chain", 20),
+            ("behind", 20),
+        ] {
+            let at = |second| match second {
+                25.. => (Agreed, ""),
+                _ => (Pending, if second < until { name } else { "" }),
+            };
+            assert_eq!(end(false, at), Some(25), "{name}");
+        }
+    }
+
+    #[test]
+    fn only_nodes_that_the_links_should_reach_are_unconnected() {
+        let parts = [vec![1], vec![2, 3], vec![4], vec![5], vec![6]];
+        assert_eq!(
+            unconnected(&parts, &[vec![1, 2, 3], vec![4], vec![5, 6]]),
+            [1, 6]
+        );
+    }
+}
