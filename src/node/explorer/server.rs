@@ -9,7 +9,7 @@ use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode};
-use axum::middleware::{Next, from_fn_with_state};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use quarry_core::primitives::unix_now;
@@ -21,7 +21,7 @@ use super::index::Index;
 use super::mempool_log::MempoolLog;
 use super::site::{Config, ExplorerContext, Site};
 use super::{access, esplora, events, health, metrics, pages};
-use crate::http::{HostPolicy, Limits, PermitPool};
+use crate::http::{HostPolicy, Limits, PermitPool, unknown_parameter};
 
 /// Maximum concurrent connections, including event stream subscribers.
 const MAX_CONNECTIONS: usize = 256;
@@ -92,14 +92,32 @@ pub(crate) fn application(
 }
 
 fn router(site: Arc<Site>) -> Router {
-    pages::routes(&site)
+    let for_programs = Router::new()
         .nest("/api", esplora::routes())
         .route("/healthy", get(health::healthy))
         .route("/ready", get(health::ready))
         .route("/metrics", get(metrics::metrics))
         .route("/events", get(events::events))
+        .route_layer(from_fn(check_parameters));
+    // Mail programs and chats add parameters to the links that people open, so pages accept any.
+    pages::routes(&site)
+        .merge(for_programs)
         .layer(from_fn_with_state(Arc::clone(&site), guard))
         .with_state(site)
+}
+
+async fn check_parameters(request: Request, next: Next) -> Response {
+    let segments: Vec<&str> = request.uri().path().split('/').skip(1).collect();
+    let known: &[&str] = match segments[..] {
+        ["events"] => &["from"],
+        ["api", "tx"] | ["api", "txs", "package"] => &["maxfeerate", "maxburnamount"],
+        ["api", "address" | "scripthash", _, "txs"] => &["after_txid"],
+        _ => &[],
+    };
+    match unknown_parameter(request.uri(), known) {
+        Some(error) => (StatusCode::BAD_REQUEST, error + "\n").into_response(),
+        None => next.run(request).await,
+    }
 }
 
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {

@@ -6,6 +6,7 @@
 //! - `Server` keeps the connections of either while its router is replaced.
 //! - [`forward()`] passes connections on to another server.
 //! - [`HostPolicy`] rejects DNS rebinding and cross-origin requests.
+//! - [`MetricsPage`] writes the format of Prometheus.
 //! - [`PermitPool`] limits the number of concurrent blocking handlers.
 //! - [`reject_connection`] responds to a connection over the limit, on any TCP listener.
 
@@ -16,6 +17,8 @@ mod forward;
 mod host_policy;
 mod idle;
 mod locality;
+mod metrics;
+mod parameters;
 mod permits;
 mod serve;
 mod server;
@@ -28,6 +31,8 @@ pub use forward::{Traffic, forward};
 pub use host_policy::HostPolicy;
 pub(crate) use locality::client_ip;
 pub use locality::is_local;
+pub use metrics::MetricsPage;
+pub use parameters::unknown_parameter;
 pub(crate) use permits::Permit;
 pub use permits::PermitPool;
 pub(crate) use serve::reject_connection;

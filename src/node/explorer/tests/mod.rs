@@ -525,6 +525,31 @@ fn events_are_numbered_and_can_be_resumed() {
     assert_eq!(get(site.address, "/events?from=x").status, 400);
 }
 
+#[test]
+fn unknown_filter_is_an_error_except_on_a_page() {
+    let site = Site::new();
+    for (path, message) in [
+        ("/events?from=0&address=A", "'address': expected from"),
+        ("/events?%ff", "expected from"),
+        (
+            "/api/mempool/txids?address=A",
+            "'address': this route has none",
+        ),
+        (
+            "/api/scripthash/00/txs?limit=1",
+            "'limit': expected after_txid",
+        ),
+        ("/metrics?name[]=up", "'name[]': this route has none"),
+    ] {
+        let response = get(site.address, path);
+        assert_eq!(response.status, 400, "{path}");
+        assert!(response.body.contains(message), "{}", response.body);
+    }
+    for path in ["/api/mempool/txids?", "/blocks?utm_source=mail"] {
+        assert_eq!(get(site.address, path).status, 200, "{path}");
+    }
+}
+
 /// Opens more connections than the server allows. Some subscribe to events; the rest are rejected
 /// and stay idle.
 #[test]
