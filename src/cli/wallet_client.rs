@@ -117,18 +117,7 @@ impl<'a> WalletClient<'a> {
 
     /// Converts the error of a call.
     pub(crate) fn failure(&self, error: ClientError) -> CliError {
-        match error.code() {
-            Some(code::METHOD_NOT_FOUND) => CliError::Failure(format!(
-                "the running node is of an older release than this command; stop it with `{}`, and \
-                 start it again",
-                self.context.command("stop")
-            )),
-            // The methods name their own parameters, and Bitcoin Core's options.
-            _ => rpc_failure(error).map_message(|text| {
-                let text = text.replace("fee_rate", "the fee rate");
-                text.replace("-maxtxfee, maxfeerate", "--max-tx-fee")
-            }),
-        }
+        failure(self.context, error)
     }
 
     /// Returns the balance of one of the wallet's addresses, or of the whole wallet.
@@ -263,6 +252,22 @@ impl<'a> WalletClient<'a> {
             Ok(_) => {}
         }
         mined.ok().flatten()
+    }
+}
+
+/// Converts the error of a wallet's call.
+pub(crate) fn failure(context: &Context, error: ClientError) -> CliError {
+    match error.code() {
+        Some(code::METHOD_NOT_FOUND) => CliError::Failure(format!(
+            "the running node is of an older release than this command; stop it with `{}`, and \
+                 start it again",
+            context.command("stop")
+        )),
+        // The methods name their own parameters, and Bitcoin Core's options.
+        _ => rpc_failure(error).map_message(|text| {
+            let text = text.replace("fee_rate", "the fee rate");
+            text.replace("-maxtxfee, maxfeerate", "--max-tx-fee")
+        }),
     }
 }
 

@@ -12,6 +12,8 @@ mod doctor;
 mod ephemeral;
 mod faucet;
 #[cfg(target_os = "linux")]
+mod follow;
+#[cfg(target_os = "linux")]
 mod image;
 mod join;
 mod life_cycle;

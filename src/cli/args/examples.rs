@@ -115,6 +115,7 @@ pub(super) const RESTORE_WALLET: &str = "Example:
 
 pub(super) const WALLET: &str = "Examples:
   quarry wallet history
+  quarry wallet history --follow --confirmations 3 --json
   quarry wallet phrase
   quarry wallet passphrase
   quarry wallet consolidate";

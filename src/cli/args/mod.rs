@@ -60,9 +60,6 @@ pub(crate) struct Args {
     pub(crate) global: GlobalArgs,
     #[command(subcommand)]
     pub(crate) command: Command,
-    /// One for each flag that has no effect where it stands.
-    #[arg(skip)]
-    pub(crate) warnings: Vec<String>,
 }
 
 impl Args {
@@ -88,7 +85,10 @@ impl Args {
         if let Some(error) = suggestions::reject_hidden_heal(&matches, &mut command) {
             return Err(error);
         }
-        let warnings = ignored::warnings(&command, &matches);
+        if let Some(text) = ignored::find(&command, &matches) {
+            let kind = clap::error::ErrorKind::ArgumentConflict;
+            return Err(clap::Error::raw(kind, text + "\n"));
+        }
         let has_wallet_flag = matches.value_source("wallet") == Some(ValueSource::CommandLine);
         let mut args =
             Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
@@ -96,7 +96,7 @@ impl Args {
             mine.has_wallet_flag = has_wallet_flag;
         }
         blanks::restore_exec_words(&mut args, &typed);
-        Ok(Self { warnings, ..args })
+        Ok(args)
     }
 }
 
@@ -563,11 +563,24 @@ pub(crate) enum WalletCommand {
     /// Merge small outputs into large ones, so that one payment can spend more
     Consolidate(ConsolidateArgs),
     /// List the latest payments with their states, and sum up the block rewards
-    History {
-        /// Number of payments to list
-        #[arg(long, value_name = "N", default_value = "20")]
-        count: usize,
-    },
+    History(HistoryArgs),
+}
+
+/// Arguments of `wallet history`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct HistoryArgs {
+    /// Number of payments to list [default: 20]
+    #[arg(long, value_name = "N", conflicts_with = "cursor")]
+    pub(crate) count: Option<usize>,
+    /// Then print each change of a payment; with --json, print every payment and each change as a line
+    #[arg(long)]
+    pub(crate) follow: bool,
+    /// Report each confirmation of a payment up to this number
+    #[arg(long, value_name = "N", default_value = "1", requires = "follow")]
+    pub(crate) confirmations: std::num::NonZeroU32,
+    /// Continue after the JSON line that had this cursor, or from `now`
+    #[arg(long, requires = "follow")]
+    pub(crate) cursor: Option<String>,
 }
 
 /// Arguments of `peers`. Without a subcommand, it lists the connected peers.

@@ -14,10 +14,17 @@ use crate::cli::error::{CliResult, Context as _};
 use crate::cli::wallet_access;
 use crate::cli::wallet_client::WalletClient;
 
-/// Prints the latest `limit` payments with their states, and the sum of the rewards.
-pub(super) fn run(context: &Context, limit: usize) -> CliResult {
+pub(super) fn run(context: &Context, limit: Option<usize>) -> CliResult {
     wallet_access::check_exists(context)?;
-    let wallet = WalletClient::connect(context)?;
+    print(context, &WalletClient::connect(context)?, limit)
+}
+
+/// Prints the latest payments with their states, and the sum of the rewards.
+pub(super) fn print(
+    context: &Context,
+    wallet: &WalletClient<'_>,
+    limit: Option<usize>,
+) -> CliResult {
     let chain = wallet.chain()?;
     let is_partial = download::lag(&chain).is_some();
     let mut result: Value = wallet.query("listpayments", json!([limit]))?;
@@ -57,7 +64,7 @@ pub(super) fn run(context: &Context, limit: usize) -> CliResult {
              branch wins after all",
         );
     }
-    if let Some(caveat) = download::caveat(&wallet, &chain) {
+    if let Some(caveat) = download::caveat(wallet, &chain) {
         let out = context.out;
         out.note(format_args!("note: this history {caveat}"));
     }
@@ -65,7 +72,7 @@ pub(super) fn run(context: &Context, limit: usize) -> CliResult {
 }
 
 /// Describes a payment in two lines, of which the second has its txid and its ID.
-fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> String {
+pub(super) fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> String {
     let (amount, txid) = (payment.amount.0, payment.txid);
     let addresses = match payment.addresses.as_slice() {
         [only] => only.clone(),

@@ -10,6 +10,7 @@ mod doctor;
 mod download;
 mod entrance;
 mod faucet;
+mod follow;
 mod health;
 mod history;
 mod init;
@@ -41,23 +42,18 @@ use crate::cli::context::Context;
 use crate::cli::detach::{self, Caller};
 use crate::cli::error::CliResult;
 use crate::cli::ownership;
-use crate::cli::term::output::Output;
 
 /// Runs the parsed command.
 pub(super) fn run(args: Args) -> CliResult {
     let Args {
         mut global,
         command,
-        warnings,
     } = args;
     // An edit of the file must not put a running node out of reach.
     global.skips_invalid_settings = matches!(
         command,
         Command::Stop | Command::Down | Command::Health | Command::Logs { .. }
     );
-    for text in &warnings {
-        Output::new(global.json).warn(text);
-    }
     let caller = match detached_process(&command) {
         Some(what) => match Caller::find() {
             None => return detach::launch(&global, what),

@@ -185,7 +185,8 @@ fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
 pub(super) fn run(context: &Context, command: &WalletCommand) -> CliResult {
     match command {
         WalletCommand::Consolidate(args) => super::consolidate::run(context, args),
-        WalletCommand::History { count } => super::history::run(context, *count),
+        WalletCommand::History(args) if args.follow => super::follow::run(context, args),
+        WalletCommand::History(args) => super::history::run(context, args.count),
         WalletCommand::Phrase => {
             let mut wallet = wallet_access::open(context)?;
             wallet_access::unlock(context, &mut wallet)?;

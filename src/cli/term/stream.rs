@@ -14,7 +14,7 @@ use std::thread::Builder;
 use std::time::Duration;
 
 use quarry_core::util::sync::lock;
-use rustix::event::{PollFd, PollFlags, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
 use rustix::io::Errno;
 use rustix::stdio::{stderr, stdout};
@@ -73,6 +73,15 @@ impl Stream {
             changed: Condvar::new(),
             has_thread: OnceLock::new(),
         }
+    }
+
+    /// Returns `false` once the other end of a pipe or a terminal is closed.
+    pub(crate) fn has_reader(&self) -> bool {
+        let mut polled = [PollFd::new(&self.fd, PollFlags::OUT)];
+        let _ = poll(&mut polled, Some(&Timespec::default()));
+        !polled[0]
+            .revents()
+            .intersects(PollFlags::ERR | PollFlags::HUP)
     }
 
     /// Writes a message without splitting it. The error may be that of an earlier message.

@@ -399,7 +399,7 @@ impl Starting<'_> {
             network: Some(components.network.clone()),
             expects_peers: self.config.expects_peers(),
             wallet: components.wallets.clone(),
-            long_polls: LongPolls::default(),
+            long_polls: LongPolls::new(Some(self.files.connections())),
             stop: self.cancel.clone(),
             clock: self.time.clock(),
             started: self.started,

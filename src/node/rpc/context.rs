@@ -8,7 +8,6 @@ use std::time::Instant;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
@@ -19,27 +18,8 @@ use crate::mempool::{MempoolHandle, Pool};
 use crate::miner::{HashRate, MinerHandle, StratumHandle};
 use crate::network::{Controls, NetworkHandle, SyncProgress, has_had_peers};
 use crate::rpc::error::{RpcError, stopped};
+use crate::rpc::server::long_polls::LongPolls;
 use crate::wallet_service::{Peers, WalletContext, WalletService};
-
-/// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
-pub(crate) const MAX_LONG_POLLS: usize = 8;
-
-/// Limits the number of concurrent `getblocktemplate` long polls.
-#[derive(Debug)]
-pub(crate) struct LongPolls(Semaphore);
-
-impl Default for LongPolls {
-    fn default() -> Self {
-        Self(Semaphore::new(MAX_LONG_POLLS))
-    }
-}
-
-impl LongPolls {
-    /// Acquires a long poll permit; `None` if all are in use.
-    pub(crate) fn take(&self) -> Option<SemaphorePermit<'_>> {
-        self.0.try_acquire().ok()
-    }
-}
 
 /// Handles to the running node's services, shared by all RPC calls.
 pub(crate) struct RpcContext {
@@ -57,7 +37,6 @@ pub(crate) struct RpcContext {
     pub(crate) expects_peers: bool,
     /// The loaded wallets.
     pub wallet: WalletService,
-    /// Permits for `getblocktemplate` long polls.
     pub(crate) long_polls: LongPolls,
     /// Cancelling this token shuts the node down.
     pub stop: CancellationToken,
@@ -119,7 +98,7 @@ impl RpcContext {
             network: None,
             expects_peers: false,
             wallet,
-            long_polls: LongPolls::default(),
+            long_polls: LongPolls::new(None),
             stop: CancellationToken::new(),
             clock,
             started: Instant::now(),

@@ -303,9 +303,10 @@ impl From<wallet_service::Error> for RpcError {
             Error::NotLoaded | Error::NoneLoaded | Error::FileNotFound(_) => code::WALLET_NOT_FOUND,
             Error::NotSpecified => code::WALLET_NOT_SPECIFIED,
             Error::AlreadyLoaded(_) => code::WALLET_ALREADY_LOADED,
-            Error::InvalidName(_) | Error::IdInUse { .. } | Error::InvalidCoinLock(_) => {
-                code::INVALID_PARAMETER
-            }
+            Error::InvalidName(_)
+            | Error::ForeignCursor
+            | Error::IdInUse { .. }
+            | Error::InvalidCoinLock(_) => code::INVALID_PARAMETER,
             Error::UnknownTransaction | Error::NotAbandonable => code::INVALID_ADDRESS_OR_KEY,
             Error::IdUndecided { .. } => code::CLIENT_IN_INITIAL_DOWNLOAD,
             Error::MempoolChainLimit => code::WALLET_INSUFFICIENT_FUNDS,

@@ -35,12 +35,13 @@ pub(crate) mod tests;
 pub use client::cli_params::{named_params, positional_params};
 pub use client::node_file::NodeFile;
 pub use client::{Client, ClientError};
-pub(crate) use context::{LongPolls, RpcContext, sync_wallets};
+pub(crate) use context::{RpcContext, sync_wallets};
 pub use error::{RpcError, code};
 pub use schema::openrpc::openrpc;
 pub use schema::reference::reference;
 pub(crate) use server::active_calls::ActiveCalls;
 pub(crate) use server::cookie::{Cookie, CookieError};
+pub(crate) use server::long_polls::LongPolls;
 pub use server::users::RpcUser;
 pub(crate) use server::{RpcConfig, limits, router};
 

@@ -83,7 +83,7 @@ pub(crate) fn groupings(open: &OpenWallet<'_>) -> Vec<Vec<(PubkeyHash, Amount)>>
         let owned = open.address(hash);
         owned.is_some_and(|owned| owned.is_change())
     };
-    let unconfirmed = open.tx_store.unconfirmed_views().map(|(tx, ..)| tx.clone());
+    let unconfirmed = open.tx_store.unconfirmed_views().cloned();
     for tx in open.tx_store.payments_since(0).chain(unconfirmed) {
         let spent = tx.debits.iter().map(|(_, coin)| coin.pubkey_hash);
         let first = spent.clone().next();

@@ -47,6 +47,10 @@ pub enum Error {
     InvalidCoinLock(&'static str),
     #[error("Invalid or non-wallet transaction id")]
     UnknownTransaction,
+    #[error(
+        "the cursor is not from this wallet's history: it belongs to another wallet or network, or a reset or a restore has replaced that history; discard the states that you have kept, and start without a cursor"
+    )]
+    ForeignCursor,
     #[error("Transaction not eligible for abandonment")]
     NotAbandonable,
     #[error(

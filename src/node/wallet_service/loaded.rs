@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use quarry_core::primitives::{BlockHash, OutPoint, PubkeyHash, Transaction};
 use quarry_core::util::log;
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, spawn_blocking};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -24,7 +25,7 @@ use super::address_cache::{AddressCache, AddressDisplay};
 use super::context::WalletContext;
 use super::discovery::{search_if_restored, search_widely};
 use super::error::Error;
-use super::fate::{ErasedRewards, PaymentEvent, Reporter};
+use super::fate::{ChangeLog, ErasedRewards, PaymentEvent, Reporter};
 use super::index::Index;
 use super::open::OpenWallet;
 use super::rescan;
@@ -53,6 +54,8 @@ struct Inner {
     cache: Mutex<AddressCache>,
     /// Cancels the requested rescan in progress, which holds `state`.
     rescan: Mutex<Option<CancellationToken>>,
+    /// Wakes the clients that follow the wallet's payments, for any change other than a new tip.
+    followers: watch::Sender<()>,
 }
 
 #[derive(Debug, Default)]
@@ -107,6 +110,7 @@ impl LoadedWallet {
                 state: Mutex::default(),
                 cache: Mutex::default(),
                 rescan: Mutex::default(),
+                followers: watch::Sender::default(),
                 is_created_blank: AtomicBool::new(false),
             }),
         }
@@ -167,12 +171,65 @@ impl LoadedWallet {
         context: &WalletContext,
         work: impl FnOnce(&mut OpenWallet<'_>) -> T,
     ) -> Result<T, Error> {
-        self.state().with(&self.inner.path, context, work)
+        let mut state = self.state();
+        let result = state.with(&self.inner.path, context, work);
+        self.wake_followers(&state);
+        result
+    }
+
+    fn wake_followers(&self, state: &State) {
+        if state
+            .sync_state
+            .as_ref()
+            .is_none_or(|it| it.tx_store.has_changed())
+        {
+            self.inner.followers.send_replace(());
+        }
+    }
+
+    /// Syncs the wallet, adds its events to `events`, and runs `read` on its changes. Also returns a channel
+    /// that reports the next change, unless that is a new tip. Blocking.
+    ///
+    /// # Errors
+    /// The wallet cannot be opened or synced.
+    pub(super) fn follow<T>(
+        &self,
+        context: &WalletContext,
+        start: (BlockHash, u32),
+        events: &mut Vec<PaymentEvent>,
+        read: impl FnOnce(&OpenWallet<'_>, &mut ChangeLog) -> T,
+    ) -> Result<(T, watch::Receiver<()>), Error> {
+        let mut state = self.state();
+        let found = self.report(&mut state, context, start, events, read)?;
+        Ok((found, self.inner.followers.subscribe()))
+    }
+
+    /// The first call has no events for the confirmations up to the block `start`.
+    fn report<T>(
+        &self,
+        state: &mut State,
+        context: &WalletContext,
+        start: (BlockHash, u32),
+        events: &mut Vec<PaymentEvent>,
+        read: impl FnOnce(&OpenWallet<'_>, &mut ChangeLog) -> T,
+    ) -> Result<T, Error> {
+        let mut reporter = state.reporter.take();
+        let result = state.with(&self.inner.path, context, |open| {
+            let reporter = reporter.get_or_insert_with(|| Reporter::new(open, start));
+            let before = reporter.changes.position();
+            events.extend(reporter.update(context, open, self.name()));
+            if reporter.changes.position() != before {
+                self.inner.followers.send_replace(());
+            }
+            read(open, &mut reporter.changes)
+        });
+        state.reporter = reporter;
+        result
     }
 
     /// Syncs the wallet, and rebroadcasts its pending transactions if requested. Adds its events to
-    /// `events`; the first call has no confirmations up to the block `start`. Does nothing if the wallet
-    /// has no file or has been unloaded. Returns `false` after a failure, which is logged. Blocking.
+    /// `events`. Does nothing if the wallet has no file or has been unloaded. Returns `false` after a
+    /// failure, which is logged. Blocking.
     pub(super) fn sync(
         &self,
         context: &WalletContext,
@@ -184,12 +241,8 @@ impl LoadedWallet {
         if state.is_unloaded || !path.exists() {
             return true;
         }
-        let (wallet, mut reporter) = (self.name(), state.reporter.take());
-        let mut synced = state.with(path, context, |open| {
-            let reporter = reporter.get_or_insert_with(|| Reporter::new(open, start));
-            events.extend(reporter.update(context, open, wallet));
-        });
-        state.reporter = reporter;
+        let wallet = self.name();
+        let mut synced = self.report(&mut state, context, start, events, |_, _| ());
         // The first sync has processed the evictions that would pause a transaction again.
         if should_rebroadcast && let Some(sync_state) = &mut state.sync_state {
             sync_state.rebroadcaster.retry_all();
@@ -308,6 +361,7 @@ impl LoadedWallet {
             }
             Ok(true)
         });
+        self.wake_followers(&state);
         match done {
             Err(Error::ShuttingDown) if !context.stop.is_cancelled() => Ok(false),
             done => done,
@@ -386,6 +440,7 @@ impl LoadedWallet {
             is_unloaded: true,
             ..State::default()
         };
+        self.wake_followers(&state);
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -18,7 +18,7 @@
 //! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
 //! | `journal`, `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
 //! | `addresses`, `address_cache` | labels and groupings; cached descriptors |
-//! | `fate` | whether a payment has arrived, still can, or is lost, and the events that report it |
+//! | `fate` | whether a payment has arrived, still can, or is lost, and the events and cursors that report it |
 //! | `idempotency` | the keys with which a payment is safe to retry |
 //! | `startup` | the list of wallets to load at startup |
 //! | `active_chain` | where a block or an address stands in the chain |
@@ -60,7 +60,7 @@ pub(crate) use address_cache::AddressDisplay;
 pub(crate) use candidates::origin;
 pub(crate) use context::{Peers, WalletContext};
 pub(crate) use error::{BumpError, Error};
-use fate::PaymentEvent;
+use fate::{ChangeLog, PaymentEvent};
 pub(crate) use index::INDEX_DIRECTORY;
 pub(crate) use loaded::LoadedWallet;
 pub(crate) use merge::coins_to_merge;
@@ -72,6 +72,7 @@ pub(crate) use rebroadcast::abandon;
 use rebroadcast::has_unconfirmed;
 pub(crate) use startup::check_startup_wallets;
 use tokio::sync::broadcast::{Receiver, Sender, channel};
+use tokio::sync::watch;
 
 use crate::wallet::{self, TxStore, Wallet, WalletError};
 
@@ -80,6 +81,22 @@ type Events = Vec<PaymentEvent>;
 
 /// The number of syncs whose events a subscriber may leave unread.
 const EVENT_CAPACITY: usize = 256;
+
+/// The causes for which a wallet's payments can change.
+pub(crate) struct NextChange {
+    /// The background sync pauses between its passes, so a client does not leave a new tip to it.
+    tips: watch::Receiver<()>,
+    others: watch::Receiver<()>,
+}
+
+impl NextChange {
+    pub(crate) async fn wait(mut self) {
+        tokio::select! {
+            _ = self.tips.changed() => {}
+            _ = self.others.changed() => {}
+        }
+    }
+}
 
 /// The wallets of a data directory. Clones share the same wallets.
 ///
@@ -408,11 +425,37 @@ impl WalletService {
                 &mut events,
             );
         }
+        self.publish(events);
+        is_synced
+    }
+
+    /// Syncs a wallet, which need not be loaded, and runs `read` on its changes. Blocking.
+    ///
+    /// # Errors
+    /// The wallet cannot be selected, opened or synced.
+    pub(crate) fn follow<T>(
+        &self,
+        context: &WalletContext,
+        name: Option<&str>,
+        read: impl FnOnce(&OpenWallet<'_>, &mut ChangeLog) -> T,
+    ) -> Result<(T, NextChange), Error> {
+        let tips = context.chain.events().tip_changes();
+        let tip = context.reader().tip();
+        let start = lock(&self.inner.synced_at).unwrap_or((tip.hash, tip.height));
+        // As in `sync`.
+        context.mempool.info_blocking();
+        let mut events = Vec::new();
+        let followed = self.with_any(name, |it| it.follow(context, start, &mut events, read));
+        self.publish(events);
+        let (found, others) = followed??;
+        Ok((found, NextChange { tips, others }))
+    }
+
+    fn publish(&self, events: Events) {
         if !events.is_empty() {
             // Only a terminal subscribes.
             let _ = lock(&self.inner.events).0.send(events);
         }
-        is_synced
     }
 
     /// Whether a new mempool transaction certainly concerns no open wallet. Never blocks.

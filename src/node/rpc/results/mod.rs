@@ -43,6 +43,6 @@ pub(crate) use utxo::ScannedUtxo;
 pub use utxo::{GetTxOut, ScanTxOutSet};
 pub(crate) use wallet::WalletBalances;
 pub use wallet::{
-    Direction, GetAddressBalance, GetBalances, GetWalletBalance, ListPayments, MergeOutputs,
-    PaymentEntry, PaymentState, RewardTotals, SendFrom, UnspentEntry,
+    Direction, GetAddressBalance, GetBalances, GetWalletBalance, ListPaymentChanges, ListPayments,
+    MergeOutputs, PaymentEntry, PaymentState, RewardTotals, SendFrom, UnspentEntry,
 };

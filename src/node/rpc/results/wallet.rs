@@ -90,6 +90,15 @@ pub struct ListPayments {
     pub rewards: RewardTotals,
 }
 
+/// The result of `listpaymentchanges`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ListPaymentChanges {
+    pub payments: Vec<PaymentEntry>,
+    pub cursor: String,
+    /// Whether the changes are held back until the node has its peers' blocks.
+    pub syncing: bool,
+}
+
 /// A payment in the result of `listpayments`, and the result of `getpayment`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PaymentEntry {

@@ -38,7 +38,7 @@ pub(crate) struct Call<'a> {
     pub(crate) runtime: &'a Handle,
     /// The wallet name from the request path (`/wallet/NAME`).
     pub(crate) wallet: Option<&'a str>,
-    /// The request's concurrency permit, released temporarily by [`Call::wait`].
+    /// The request's concurrency permit, released temporarily by [`Call::long_poll`].
     pub(crate) permit: &'a Permit,
     /// Pre-serialized result, set by [`Call::raw_result`].
     pub(crate) raw_json: Cell<Option<String>>,
@@ -111,8 +111,17 @@ impl Call<'_> {
         self.context.wallet_context()
     }
 
-    /// Waits for `event`, releasing the request's permit so that other requests can run. Returns
-    /// `None` on timeout, client disconnect, shutdown or the restore of a snapshot.
+    /// Runs `poll`, which [waits](Self::wait), without the request's permit, so that other requests can run.
+    ///
+    /// # Errors
+    /// Too many calls are waiting.
+    pub(crate) fn long_poll<T>(&self, poll: impl FnOnce() -> T) -> Result<T, RpcError> {
+        let _slot = self.context.long_polls.acquire()?;
+        Ok(self.permit.lend(poll))
+    }
+
+    /// Waits for `event`, within a [long poll](Self::long_poll). Returns `None` on timeout, client
+    /// disconnect, shutdown or the restore of a snapshot.
     pub(crate) fn wait<T>(
         &self,
         limit: Option<Duration>,
@@ -124,15 +133,13 @@ impl Call<'_> {
                 None => pending().await,
             }
         };
-        self.permit.lend(|| {
-            self.runtime.block_on(async {
-                tokio::select! {
-                    () = self.cancelled.cancelled() => None,
-                    () = self.context.restart.requested() => None,
-                    () = over => None,
-                    found = event => Some(found),
-                }
-            })
+        self.runtime.block_on(async {
+            tokio::select! {
+                () = self.cancelled.cancelled() => None,
+                () = self.context.restart.requested() => None,
+                () = over => None,
+                found = event => Some(found),
+            }
         })
     }
 }

@@ -7,6 +7,7 @@
 pub(crate) mod active_calls;
 pub(crate) mod cookie;
 pub(crate) mod duplicate_keys;
+pub(crate) mod long_polls;
 pub(crate) mod protocol;
 pub(crate) mod response_budget;
 pub(crate) mod users;
@@ -35,7 +36,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use users::{RpcUser, Secrecy, basic_credentials};
 
-use crate::http::{HostPolicy, Limits, Permit, PermitPool};
+use crate::http::{HostPolicy, Limits, Permit, PermitPool, unknown_parameter};
 use crate::rpc::context::RpcContext;
 use crate::rpc::schema::openrpc::openrpc;
 
@@ -128,6 +129,9 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
         // The document is static and reveals nothing about this node, so it needs no credentials.
         let text = Bytes::from_static(OPENRPC_JSON.as_bytes());
         return ([(CONTENT_TYPE, "application/json")], text).into_response();
+    }
+    if let Some(error) = unknown_parameter(&head.uri, &[]) {
+        return plain(StatusCode::BAD_REQUEST, &error);
     }
     let wallet = match wallet_name(path) {
         Ok(wallet) => wallet,

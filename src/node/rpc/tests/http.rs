@@ -346,6 +346,7 @@ fn idle_connections_are_evicted_without_leaking_slots() {
     });
     drop(idle);
 
+    node.context.long_polls.lift_limit();
     let body = r#"{"method":"waitforblockheight","params":[1,120000],"id":1}"#;
     let head = |length: usize| {
         format!(

@@ -16,8 +16,9 @@ use crate::rpc::results::{
     AddedNodeEntry, BanEntry, DecodedTransaction, Faucet, GenerateBlock, GetAddressBalance,
     GetBalances, GetBlock, GetBlockHeader, GetBlockchainInfo, GetMempoolInfo, GetMiningInfo,
     GetMiningStatus, GetNetworkInfo, GetNodeInfo, GetRawTransaction, GetTxOut, GetWalletBalance,
-    LinkEntry, ListPayments, MempoolAcceptEntry, MergeOutputs, OutputValue, PaymentEntry,
-    PeerEntry, Reorg, ScanTxOutSet, SendFrom, SignRawTransaction, SpenderEntry, UnspentEntry,
+    LinkEntry, ListPaymentChanges, ListPayments, MempoolAcceptEntry, MergeOutputs, OutputValue,
+    PaymentEntry, PeerEntry, Reorg, ScanTxOutSet, SendFrom, SignRawTransaction, SpenderEntry,
+    UnspentEntry,
 };
 use crate::rpc::schema::result;
 use crate::rpc::{Client, ClientError};
@@ -73,6 +74,7 @@ fn typed_methods() -> Vec<(&'static str, Vec<ResultType>)> {
         ("gettxspendingprevout", vec![of::<Vec<SpenderEntry>>()]),
         ("getwalletbalance", vec![of::<GetWalletBalance>()]),
         ("listbanned", vec![of::<Vec<BanEntry>>()]),
+        ("listpaymentchanges", vec![of::<ListPaymentChanges>()]),
         ("listpayments", vec![of::<ListPayments>()]),
         ("listunspent", vec![of::<Vec<UnspentEntry>>()]),
         ("mergeoutputs", vec![of::<MergeOutputs>()]),

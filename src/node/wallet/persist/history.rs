@@ -8,7 +8,7 @@
 //!
 //! # Invariants
 //! - Lines have the journal's format, and are appended under the wallet's write lock.
-//! - Only an abandonment, a checkpoint and pruning the journal cause an fsync.
+//! - Only an abandonment, a checkpoint, a client's cursor and pruning the journal cause an fsync.
 //!   Whatever else a power loss removes is recorded again from the
 //!   chain, the mempool or the journal, if it is still there.
 

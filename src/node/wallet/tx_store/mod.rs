@@ -352,6 +352,20 @@ impl TxStore {
         }
     }
 
+    /// Returns the transactions other than rewards that have become, ceased to be or changed as
+    /// unconfirmed ones since the last call. The first call returns `None`, which stands for all.
+    pub(crate) fn take_changed(&mut self) -> Option<HashSet<Txid>> {
+        self.unconfirmed.changed.replace(HashSet::new())
+    }
+
+    /// Returns whether [`take_changed`](Self::take_changed) has anything to return.
+    pub(crate) fn has_changed(&self) -> bool {
+        self.unconfirmed
+            .changed
+            .as_ref()
+            .is_none_or(|it| !it.is_empty())
+    }
+
     /// Returns whether a transaction pays the wallet or spends one of its outputs.
     pub(crate) fn touches(&self, tx: &Transaction, owns: &dyn Fn(&PubkeyHash) -> bool) -> bool {
         let outputs = tx.outputs.iter();

@@ -5,10 +5,11 @@ use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use itertools::Itertools;
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
 
 use super::transaction::{UNCONFIRMED, inputs};
-use super::{MissingAncestor, Payee, TxStatus, TxStore, WalletTx};
+use super::{Payee, TxStatus, TxStore, WalletTx};
 use crate::storage::Order;
 use crate::wallet::balance::{AddressCoins, BalanceContext};
 
@@ -393,23 +394,25 @@ impl TxStore {
         self.unconfirmed.iter().map(|it| it.view.txid).collect()
     }
 
-    /// Returns the same transactions, each with whether this store has disconnected its block, and
-    /// with its [missing ancestor](Self::missing_ancestor).
-    pub(crate) fn unconfirmed_views(
-        &self,
-    ) -> impl Iterator<Item = (&WalletTx, bool, Option<(MissingAncestor, bool)>)> {
-        self.unconfirmed.iter().map(|it| {
-            (
-                &it.view,
-                it.was_confirmed,
-                it.missing.zip(Some(it.abandoned)),
-            )
-        })
+    /// Returns the same transactions.
+    pub(crate) fn unconfirmed_views(&self) -> impl Iterator<Item = &WalletTx> {
+        self.unconfirmed.iter().map(|it| &it.view)
     }
 
-    /// Returns whether `txid` is one of those transactions.
-    pub(crate) fn is_unconfirmed(&self, txid: &Txid) -> bool {
-        self.unconfirmed.get(txid).is_some()
+    /// Returns `txid` if it is one of those transactions.
+    pub(crate) fn unconfirmed_view(&self, txid: &Txid) -> Option<&WalletTx> {
+        self.unconfirmed.get(txid).map(|it| &it.view)
+    }
+
+    /// Returns those that are among `txids`, in the order first seen, each with whether this store has
+    /// disconnected its block.
+    pub(crate) fn unconfirmed_among(
+        &self,
+        txids: &HashSet<Txid>,
+    ) -> impl Iterator<Item = (&WalletTx, bool)> {
+        let entries = txids.iter().filter_map(|txid| self.unconfirmed.get(txid));
+        let entries = entries.sorted_by_key(|it| it.order());
+        entries.map(|it| (&it.view, it.was_confirmed))
     }
 
     /// Returns the transactions other than rewards that are confirmed at or above `height`, in chain order.

@@ -58,7 +58,7 @@ impl TxStatus {
     }
 
     /// Returns the hash and height of the confirming block.
-    pub(super) const fn block(&self) -> Option<(BlockHash, u32)> {
+    pub(crate) const fn block(&self) -> Option<(BlockHash, u32)> {
         match self {
             Self::Block { hash, height, .. } => Some((*hash, *height)),
             Self::Mempool | Self::Sent | Self::Abandoned | Self::Conflicted { .. } => None,

@@ -2,7 +2,7 @@
 //! query has an index. Rewards are in [`MissingRewards`], and the others are in memory.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use itertools::{Either, Itertools};
@@ -39,6 +39,8 @@ pub(super) struct Unconfirmed {
     /// The spender of each [`BlockConflict`], with the transaction that it conflicts with.
     double_spends: BTreeSet<(Txid, Txid)>,
     pub(super) last_sequence: u64,
+    /// The entries that were inserted or removed since this set was last taken. `None` until it first is.
+    pub(super) changed: Option<HashSet<Txid>>,
 }
 
 impl Unconfirmed {
@@ -82,12 +84,20 @@ impl Unconfirmed {
         self.double_spends
             .extend(conflicts.map(|conflict| (conflict.spender, txid)));
         self.entries.insert(txid, entry);
+        self.note_change(txid);
+    }
+
+    fn note_change(&mut self, txid: Txid) {
+        if let Some(changed) = &mut self.changed {
+            changed.insert(txid);
+        }
     }
 
     pub(super) fn remove(&mut self, txid: &Txid) -> Option<Entry> {
         let Some(entry) = self.entries.remove(txid) else {
             return self.rewards.remove(txid);
         };
+        self.note_change(*txid);
         self.rows.remove(entry.order().key());
         self.all.remove(&entry.order());
         self.in_mempool.remove(&entry.order());

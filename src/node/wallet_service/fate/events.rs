@@ -1,7 +1,7 @@
 //! The wallet's events: one for each change in the state of a payment. As in BDK, they are the
 //! difference between two syncs.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::PathBuf;
 use std::{fmt, fs, io};
 
@@ -10,8 +10,8 @@ use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::format::count;
 use quarry_core::util::log;
 
-use super::{Direction, Effect, Fate, PaymentState};
-use crate::wallet::{MissingAncestor, TxStatus, WalletTx};
+use super::{ChangeLog, Direction, Effect, Fate, PaymentState};
+use crate::wallet::{MissingAncestor, TxStatus, TxStore, WalletTx};
 use crate::wallet_service::active_chain::last_active;
 use crate::wallet_service::{OpenWallet, WalletContext};
 
@@ -44,20 +44,41 @@ impl fmt::Display for PaymentEvent {
     }
 }
 
-/// The state of an unconfirmed transaction, and the facts in the store from which it follows.
+/// The facts in the store about an unconfirmed transaction: its status and its missing ancestor.
+type Facts = (TxStatus, Option<(MissingAncestor, bool)>);
+
+fn facts_of(store: &TxStore, txid: &Txid) -> Option<Facts> {
+    Some((
+        store.unconfirmed_view(txid)?.place,
+        store.missing_ancestor(txid),
+    ))
+}
+
+/// The fate of an unconfirmed transaction, and the facts from which it was derived.
 #[derive(Debug, Clone, Copy)]
 struct Known {
-    state: PaymentState,
-    place: TxStatus,
-    missing: Option<(MissingAncestor, bool)>,
+    fate: Fate,
+    facts: Facts,
+}
+
+impl Known {
+    /// Whether a reorg that changes the fate also changes the facts.
+    fn is_settled(&self) -> bool {
+        let (place, missing) = self.facts;
+        place.conflicting_block().is_some()
+            || (matches!(self.fate, Fate::Lost(_)) && missing.is_some_and(|it| it.0.is_reward))
+    }
 }
 
 /// What has been reported of one wallet.
 #[derive(Debug)]
 pub(crate) struct Reporter {
     tip: (BlockHash, u32),
+    /// The greatest height so far. Below it, a reorg may still be connecting its blocks.
+    highest: u32,
     /// The unconfirmed transactions at the last sync, or `None` before the first.
     known: Option<HashMap<Txid, Known>>,
+    pub(crate) changes: ChangeLog,
     /// The chain's rollback count at the last sync. Only a reorg brings new evidence of a loss.
     rollbacks: u64,
     /// The reported losses. They are saved in `path`, so that a start reports only the others.
@@ -73,7 +94,9 @@ impl Reporter {
         let lost = serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
         Self {
             tip,
+            highest: tip.1,
             known: None,
+            changes: ChangeLog::new(),
             rollbacks: 0,
             lost,
             path,
@@ -84,10 +107,11 @@ impl Reporter {
     pub(crate) fn update(
         &mut self,
         context: &WalletContext,
-        open: &OpenWallet<'_>,
+        open: &mut OpenWallet<'_>,
         wallet: &str,
     ) -> Vec<PaymentEvent> {
-        let events = self.compare(context, open);
+        let changed = open.tx_store.take_changed();
+        let events = self.compare(context, open, changed);
         log_all(wallet, &events);
         let mut has_changed = false;
         for event in &events {
@@ -107,46 +131,73 @@ impl Reporter {
         write_atomic(&self.path, &serde_json::to_vec(&self.lost)?, Readers::Owner)
     }
 
-    fn compare(&mut self, context: &WalletContext, open: &OpenWallet<'_>) -> Vec<PaymentEvent> {
+    /// Follows the store's tip. Returns the height up to which its chain is unchanged, and whether
+    /// there has been a reorg.
+    fn follow_tip(&mut self, context: &WalletContext, tip: (BlockHash, u32)) -> (u32, bool) {
+        let rollbacks = context.reader().rollback_count();
+        let has_rollback = std::mem::replace(&mut self.rollbacks, rollbacks) != rollbacks;
+        let old_tip = std::mem::replace(&mut self.tip, tip);
+        if old_tip == tip {
+            return (tip.1, has_rollback);
+        }
+        let fork = last_active(context.reader(), old_tip)
+            .unwrap_or(tip)
+            .1
+            .min(tip.1);
+        if fork < old_tip.1 {
+            self.changes.record_fork(fork);
+        }
+        let has_reorg = has_rollback || fork < self.highest;
+        self.highest = self.highest.max(tip.1);
+        (fork, has_reorg)
+    }
+
+    /// `changed` is `None` for a new store.
+    fn compare(
+        &mut self,
+        context: &WalletContext,
+        open: &OpenWallet<'_>,
+        changed: Option<HashSet<Txid>>,
+    ) -> Vec<PaymentEvent> {
         let (store, is_first) = (&*open.tx_store, self.known.is_none());
         let (mut known, mut events) = (self.known.take().unwrap_or_default(), Vec::new());
-        let rollbacks = context.reader().rollback_count();
-        let has_reorg = std::mem::replace(&mut self.rollbacks, rollbacks) != rollbacks;
-        let mut unconfirmed = 0;
-        for (tx, was_confirmed, missing) in store.unconfirmed_views() {
-            unconfirmed += 1;
-            let old = known.get(&tx.txid).copied();
-            // Dead transactions accumulate, and their evidence is on disk.
-            let is_current = |old: Known| {
-                let follows_rival = old.state == PaymentState::Replaced
-                    || tx.place == TxStatus::Conflicted { with: None };
-                let is_settled = tx.place.conflicting_block().is_some()
-                    || (old.state == PaymentState::Lost
-                        && missing.is_some_and(|it| it.0.is_reward));
-                (old.place, old.missing) == (tx.place, missing)
-                    && (is_settled || !(has_reorg || follows_rival))
-            };
-            if old.is_some_and(is_current) {
-                continue;
+        let (fork, has_reorg) = self.follow_tip(context, store.tip());
+        let lowest = fork.max(self.tip.1.saturating_sub(MAX_NEW_DEPTH)) + 1;
+        let confirmed: Vec<WalletTx> = store.payments_since(lowest).collect();
+        let is_new_store = changed.is_none();
+        let mut outdated = match changed {
+            Some(changed) => outdated_fates(store, &known, changed, &confirmed),
+            None => {
+                self.changes = ChangeLog::new();
+                store
+                    .unconfirmed_txids()
+                    .into_iter()
+                    .chain(known.keys().copied())
+                    .collect()
             }
+        };
+        if has_reorg {
+            let unsettled = known.iter().filter(|(_, it)| !it.is_settled());
+            outdated.extend(unsettled.map(|(txid, _)| txid));
+        }
+
+        for (tx, was_confirmed) in store.unconfirmed_among(&outdated) {
             let fate = Fate::of(context, open, tx);
-            let (state, was_lost) = (fate.state(), self.lost.contains(&tx.txid));
-            let place = tx.place;
-            known.insert(
-                tx.txid,
-                Known {
-                    state,
-                    place,
-                    missing,
-                },
-            );
+            let facts = (tx.place, store.missing_ancestor(&tx.txid));
+            let old = known
+                .insert(tx.txid, Known { fate, facts })
+                .map(|it| it.fate);
+            if is_new_store || old != Some(fate) {
+                self.changes.record(tx.txid);
+            }
+            let was_lost = self.lost.contains(&tx.txid);
             let is_new = match fate {
                 Fate::Lost(_) => !was_lost,
                 Fate::InMempool if is_first => true,
                 // The evidence of a loss has become too old, or a new node lacks the chain.
                 Fate::Missing(_) | Fate::Dropped if was_lost => false,
                 _ if is_first => was_lost || was_confirmed,
-                _ => old.is_none_or(|it| it.state != state),
+                _ => old.is_none_or(|it| it.state() != fate.state()),
             };
             if is_new {
                 events.push(self.event(open, tx, fate, was_confirmed && old.is_none()));
@@ -154,20 +205,18 @@ impl Reporter {
         }
 
         let mut awaited = BTreeSet::new();
-        if known.len() > unconfirmed {
-            let has_confirmed = known.extract_if(|txid, _| !store.is_unconfirmed(txid));
-            awaited.extend(has_confirmed.map(|(txid, _)| txid));
+        for txid in outdated {
+            if store.unconfirmed_view(&txid).is_none() && known.remove(&txid).is_some() {
+                self.changes.forget(&txid);
+                awaited.insert(txid);
+            }
         }
-        awaited.extend(
-            self.lost
-                .iter()
-                .filter(|it| is_first && !known.contains_key(*it)),
-        );
-        let old_tip = std::mem::replace(&mut self.tip, store.tip());
-        let fork = last_active(context.reader(), old_tip).unwrap_or(self.tip).1;
-        for tx in store.payments_since(fork.max(self.tip.1.saturating_sub(MAX_NEW_DEPTH)) + 1) {
+        if is_first {
+            awaited.extend(self.lost.iter().filter(|it| !known.contains_key(*it)));
+        }
+        for tx in &confirmed {
             awaited.remove(&tx.txid);
-            events.push(self.event(open, &tx, Fate::Confirmed, false));
+            events.push(self.event(open, tx, Fate::Confirmed, false));
         }
         let deep = awaited.iter().filter_map(|txid| store.transaction(txid));
         events.extend(deep.map(|tx| self.event(open, &tx, Fate::Confirmed, false)));
@@ -198,6 +247,29 @@ impl Reporter {
             was: was_lost.or(was_confirmed.then_some(PaymentState::Confirmed)),
         }
     }
+}
+
+/// Returns the transactions whose fates may differ from the `known` ones. Dead transactions accumulate,
+/// and their evidence is on disk, so the others must cost nothing.
+fn outdated_fates(
+    store: &TxStore,
+    known: &HashMap<Txid, Known>,
+    mut changed: HashSet<Txid>,
+    confirmed: &[WalletTx],
+) -> HashSet<Txid> {
+    changed.retain(|txid| known.get(txid).map(|it| it.facts) != facts_of(store, txid));
+    // A fate names the rival that replaces a transaction, unless that rival is replaced in turn.
+    let mut latest = changed.clone();
+    for confirmed in [confirmed, &[]] {
+        let unconfirmed = latest
+            .iter()
+            .filter_map(|txid| store.unconfirmed_view(txid));
+        let rivals = unconfirmed
+            .chain(confirmed)
+            .flat_map(|tx| store.wallet_conflicts(tx));
+        latest = rivals.filter(|txid| changed.insert(*txid)).collect();
+    }
+    changed
 }
 
 fn log_all(wallet: &str, events: &[PaymentEvent]) {

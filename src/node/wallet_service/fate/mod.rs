@@ -1,5 +1,7 @@
 //! What has become of a payment. Only this module decides that, and has the words for it.
 
+mod changes;
+mod cursor;
 mod effect;
 mod erased;
 mod events;
@@ -8,6 +10,8 @@ mod versions;
 
 use std::fmt;
 
+pub(crate) use changes::ChangeLog;
+pub(crate) use cursor::Since;
 pub use effect::Direction;
 pub(crate) use effect::Effect;
 pub(super) use erased::ErasedRewards;

@@ -308,7 +308,7 @@ fn wait_for_tip(call: &Call<'_>, is_wanted: impl Fn(&Tip) -> bool) -> RpcResult 
         }
     };
     if !is_wanted(&reader.view().tip()) {
-        call.wait(limit, changed);
+        call.long_poll(|| call.wait(limit, changed))?;
     }
     let tip = reader.view().tip();
     Ok(json!({ "hash": tip.hash, "height": tip.height }))

@@ -20,7 +20,7 @@ use crate::chain::ProposalError;
 use crate::miner::{
     CoinbaseReserve, Template, build_template_with_reserve_blocking, external_fee_interval,
 };
-use crate::rpc::context::{MAX_LONG_POLLS, RpcContext};
+use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::core_types;
 use crate::rpc::schema::method::{Call, RpcResult};
@@ -236,17 +236,13 @@ fn long_poll(call: &Call<'_>, id: &str) -> Result<(), RpcError> {
             "Invalid longpollid: use the value from a previous template",
         ));
     };
-    let Some(_permit) = context.long_polls.take() else {
-        let message =
-            format!("Too many long polls (maximum {MAX_LONG_POLLS}); retry without longpollid");
-        return Err(RpcError::new(code::MISC_ERROR, message));
-    };
-    call.wait(Some(LONG_POLL_TIME), async {
+    let is_outdated = async {
         tokio::select! {
             () = tip_changes(context, &tip) => {}
             () = transactions_change(context, changes) => {}
         }
-    });
+    };
+    call.long_poll(|| call.wait(Some(LONG_POLL_TIME), is_outdated))?;
     call.check_cancelled()
 }
 

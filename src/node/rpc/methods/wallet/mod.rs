@@ -54,6 +54,7 @@ pub(crate) static METHODS: &[Method] = &[
     descriptors::LISTDESCRIPTORS,
     addresses::LISTLABELS,
     balances::LISTLOCKUNSPENT,
+    payments::LISTPAYMENTCHANGES,
     payments::LISTPAYMENTS,
     received::LISTRECEIVEDBYADDRESS,
     received::LISTRECEIVEDBYLABEL,

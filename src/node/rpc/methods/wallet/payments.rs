@@ -1,13 +1,24 @@
-//! `listpayments` and `getpayment`: what has become of each payment.
+//! `listpayments`, `getpayment` and `listpaymentchanges`: what has become of each payment.
+
+use std::time::{Duration, Instant};
 
 use itertools::Either;
 use serde_json::json;
+use tokio::time::sleep;
 
-use crate::rpc::results::{DecimalAmount, ListPayments, PaymentEntry, RewardTotals};
+use crate::rpc::error::RpcError;
+use crate::rpc::results::{
+    DecimalAmount, ListPaymentChanges, ListPayments, PaymentEntry, RewardTotals,
+};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::wallet::{Total, WalletTx};
-use crate::wallet_service::fate::{Effect, Fate, id_of};
-use crate::wallet_service::{Error, OpenWallet, idempotency};
+use crate::wallet_service::fate::{ChangeLog, Effect, Fate, Since, id_of};
+use crate::wallet_service::{Error, NextChange, OpenWallet, idempotency};
+
+/// The longest wait for a change, in seconds, so that a vanished client cannot hold a connection forever.
+const MAX_WAIT: u64 = 600;
+/// The end of a download wakes no client, so a held change is checked at this interval.
+const SYNC_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) const GETPAYMENT: Method = Method {
     name: "getpayment",
@@ -38,6 +49,36 @@ pub(crate) const LISTPAYMENTS: Method = Method {
     result: "{\"payments\": [{...}, ...], \"omitted\": n, \"rewards\": {\"count\": n, \
         \"amount\": n, \"lost_count\": n, \"lost_amount\": n}} (object)",
     run: listpayments,
+};
+
+pub(crate) const LISTPAYMENTCHANGES: Method = Method {
+    name: "listpaymentchanges",
+    params: &[
+        optional(
+            "cursor",
+            Kind::Text,
+            "The cursor of an earlier result, or `now`. Without one, every payment counts as changed",
+        ),
+        optional(
+            "confirmations",
+            Kind::Integer,
+            "Each block changes a confirmed payment until it has this many confirmations",
+        )
+        .with_default("1"),
+        optional(
+            "wait",
+            Kind::Integer,
+            "Seconds to wait for a change, from 0 to 600",
+        )
+        .with_default("20"),
+    ],
+    description: "Quarry: waits until payments of the wallet, which need not be loaded, have changed \
+        since the cursor. Returns them as getpayment describes them now, with the cursor for the next \
+        call. A cursor outlasts restarts and reorgs, after which a payment may be listed again. \
+        `syncing` means that a payment seems to have failed, and that all changes are held back until the \
+        node has its peers' blocks.",
+    result: "{\"payments\": [{...}, ...], \"cursor\": \"str\", \"syncing\": true|false} (object)",
+    run: listpaymentchanges,
 };
 
 fn getpayment(call: &Call<'_>) -> RpcResult {
@@ -86,6 +127,91 @@ fn listpayments(call: &Call<'_>) -> RpcResult {
             rewards
         }))
     })
+}
+
+fn listpaymentchanges(call: &Call<'_>) -> RpcResult {
+    let cursor = call.args.text("cursor").unwrap_or_default();
+    let confirmations: u32 = call.args.integer("confirmations")?.unwrap_or(1);
+    let wait: u64 = call.args.integer("wait")?.unwrap_or(20);
+    if confirmations == 0 {
+        return Err(RpcError::invalid_parameter(
+            "confirmations must be at least 1",
+        ));
+    }
+    if wait > MAX_WAIT {
+        return Err(RpcError::invalid_parameter(format!(
+            "wait must be at most {MAX_WAIT} seconds"
+        )));
+    }
+    let deadline = Instant::now() + Duration::from_secs(wait);
+    let poll = || {
+        let mut cursor = cursor.to_owned();
+        loop {
+            let (found, changed) = changes(call, &cursor, confirmations)?;
+            let left = deadline.saturating_duration_since(Instant::now());
+            let has_changed = async {
+                match found.syncing {
+                    true => sleep(SYNC_CHECK_INTERVAL).await,
+                    false => changed.wait().await,
+                }
+            };
+            if !found.payments.is_empty()
+                || left.is_zero()
+                || cursor.trim() == "now"
+                || call.wait(Some(left), has_changed).is_none()
+            {
+                return call.typed_result(&found);
+            }
+            cursor = found.cursor;
+        }
+    };
+    // A long poll has no permit while it reads either, because a rescan may hold the wallet for minutes.
+    if wait == 0 {
+        poll()
+    } else {
+        call.long_poll(poll)?
+    }
+}
+
+/// Returns the changes since a cursor, and the means to wait for more.
+fn changes(
+    call: &Call<'_>,
+    cursor: &str,
+    confirmations: u32,
+) -> Result<(ListPaymentChanges, NextChange), RpcError> {
+    let since = Since::parse(cursor).ok_or_else(|| {
+        RpcError::invalid_parameter(
+            "invalid cursor: expected the cursor of an earlier result, or `now`",
+        )
+    })?;
+    let context = call.wallet_context();
+    // The download may end between the sync of the wallet and a later check.
+    let is_partial = context.peers.is_chain_partial();
+    let read = |open: &OpenWallet<'_>, log: &mut ChangeLog| -> Result<_, Error> {
+        let (payments, next) = log.since(&context, open, &since, confirmations)?;
+        Ok((
+            payments
+                .iter()
+                .map(|tx| entry(call, open, tx))
+                .collect::<Vec<_>>(),
+            next,
+        ))
+    };
+    let (found, changed) = call.context.wallet.follow(&context, call.wallet, read)?;
+    let (payments, next) = found?;
+    let syncing = is_partial && payments.iter().any(|it| it.state.has_failed());
+    let (payments, cursor) = match syncing {
+        true => (Vec::new(), cursor.to_owned()),
+        false => (payments, next.to_string()),
+    };
+    Ok((
+        ListPaymentChanges {
+            payments,
+            cursor,
+            syncing,
+        },
+        changed,
+    ))
 }
 
 fn entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> PaymentEntry {

@@ -223,14 +223,14 @@ fn long_poll_ends_on_new_tip_or_shutdown() {
     });
     let id = node.call("getblocktemplate", json!([]))["longpollid"].clone();
     thread::scope(|scope| {
-        let polls: Vec<_> = (0..9)
+        let polls: Vec<_> = (0..97)
             .map(|_| scope.spawn(|| node.request("getblocktemplate", poll(&id))))
             .collect();
-        // The ninth long poll gets no permit, and other calls keep working.
+        // The last long poll exceeds the limit, and other calls keep working.
         while !polls.iter().any(thread::ScopedJoinHandle::is_finished) {
             node.call("getblockcount", json!([]));
         }
-        // A chunked body needs more request permits than would remain if the eight long polls held
+        // A chunked body needs more request permits than would remain if the long polls held
         // theirs.
         let body = r#"{"method":"getblockcount","id":1}"#;
         let request = format!(
@@ -244,7 +244,7 @@ fn long_poll_ends_on_new_tip_or_shutdown() {
         let codes: Vec<_> = responses
             .map(|response| response["error"]["code"].clone())
             .collect();
-        assert_eq!(codes, vec![json!(-1); 9]);
+        assert_eq!(codes, vec![json!(-1); 97]);
     });
 }
 

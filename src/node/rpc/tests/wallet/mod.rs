@@ -2,6 +2,7 @@
 
 mod basics;
 mod building;
+mod changes;
 mod clients;
 mod descriptors;
 mod events;

@@ -1,5 +1,5 @@
 //! A seeded property test: a node's wallet agrees with a naive model after random sends, receipts,
-//! replacements, reorgs, restarts and chain resets.
+//! replacements, reorgs, restarts and chain resets. Clients that follow it agree with its history.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
@@ -11,6 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use serde_json::json;
 
+use super::changes::Follower;
 use crate::chain::testing::{key, key_hash, pay};
 use crate::mempool::TxSource;
 use crate::rpc::tests::Node;
@@ -217,9 +218,18 @@ fn wallet_matches_a_naive_model() {
             world.mine(Vec::new());
         }
         world.check("at the start");
+        let mut followers = [1, 3, 2].map(|confirmations| Follower::new("", confirmations));
         for step in 0..STEPS {
             world.step();
-            world.check(&format!("seed {seed}, step {step}"));
+            let context = format!("seed {seed}, step {step}");
+            world.check(&context);
+            let [attentive, away, crashing] = &mut followers;
+            attentive.assert_catches_up(&world.node, &context);
+            crashing.poll_and_crash(&world.node);
+            if step % 7 == 6 {
+                away.assert_catches_up(&world.node, &context);
+                crashing.assert_catches_up(&world.node, &context);
+            }
             for status in world.naive.known.keys().map(|it| world.naive.status(it)) {
                 let is_mempool_conflict = status == TxStatus::Conflicted { with: None };
                 reached.insert((discriminant(&status), is_mempool_conflict));

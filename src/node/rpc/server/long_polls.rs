@@ -1,0 +1,38 @@
+//! The limit on calls that wait for an event.
+
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::limits;
+use crate::rpc::error::{RpcError, code};
+
+/// Each long poll holds a connection and a thread, so a quarter of the connections is reserved for
+/// other requests.
+#[derive(Debug)]
+pub(crate) struct LongPolls {
+    free: Semaphore,
+    limit: usize,
+}
+
+impl LongPolls {
+    /// Takes the same argument as the server's [`limits`].
+    pub(crate) fn new(connections: Option<usize>) -> Self {
+        let limit = limits(connections).connections * 3 / 4;
+        Self {
+            free: Semaphore::new(limit),
+            limit,
+        }
+    }
+
+    /// Lets long polls occupy every connection.
+    #[cfg(test)]
+    pub(crate) fn lift_limit(&self) {
+        self.free.add_permits(self.limit);
+    }
+
+    pub(crate) fn acquire(&self) -> Result<SemaphorePermit<'_>, RpcError> {
+        self.free.try_acquire().map_err(|_| {
+            let message = format!("Too many long polls (maximum {}); retry later", self.limit);
+            RpcError::new(code::MISC_ERROR, message)
+        })
+    }
+}

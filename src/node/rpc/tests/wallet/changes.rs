@@ -1,0 +1,300 @@
+//! `listpaymentchanges`: a client that follows its cursor never keeps a wrong state.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use super::states::EXTERNAL;
+use crate::rpc::tests::Node;
+
+/// A client that keeps the state of each payment.
+#[derive(Clone)]
+pub(super) struct Follower {
+    wallet: &'static str,
+    confirmations: u64,
+    cursor: Value,
+    states: BTreeMap<String, Value>,
+}
+
+impl Follower {
+    pub(super) fn new(wallet: &'static str, confirmations: u64) -> Self {
+        Self {
+            wallet,
+            confirmations,
+            cursor: Value::Null,
+            states: BTreeMap::new(),
+        }
+    }
+
+    fn state(&self, mut payment: Value) -> (String, Value) {
+        payment["confirmations"] = json!(
+            payment["confirmations"]
+                .as_u64()
+                .min(Some(self.confirmations))
+        );
+        let state =
+            ["state", "confirmations", "reason", "amount", "id"].map(|key| payment[key].clone());
+        (payment["txid"].to_string(), json!(state))
+    }
+
+    /// Returns the changes of one call, each as its amount, its state and its confirmations.
+    fn wait(&mut self, node: &Node, seconds: u32) -> Vec<String> {
+        let params = json!([self.cursor, self.confirmations, seconds]);
+        let mut result = node.wallet_call(self.wallet, "listpaymentchanges", params);
+        self.cursor = result["cursor"].take();
+        let payments = result["payments"].as_array().unwrap();
+        let states: Vec<_> = payments.iter().map(|it| self.state(it.clone())).collect();
+        self.states.extend(states);
+        let describe = |it: &Value| {
+            let (amount, state) = (
+                it["amount"].as_f64().unwrap(),
+                it["state"].as_str().unwrap(),
+            );
+            format!("{amount} {state} {}", it["confirmations"])
+        };
+        payments.iter().map(describe).collect()
+    }
+
+    fn poll(&mut self, node: &Node) -> Vec<String> {
+        self.wait(node, 0)
+    }
+
+    /// Acts on the changes, and then crashes before it saves the cursor.
+    pub(super) fn poll_and_crash(&mut self, node: &Node) {
+        let cursor = self.cursor.clone();
+        self.poll(node);
+        self.cursor = cursor;
+    }
+
+    pub(super) fn assert_catches_up(&mut self, node: &Node, context: &str) {
+        assert!((0..100).any(|_| self.poll(node).is_empty()), "{context}");
+        let history = node.wallet_call(self.wallet, "listpayments", json!([1_000]));
+        let history = history["payments"].as_array().unwrap().iter();
+        let expected: BTreeMap<_, _> = history.map(|it| self.state(it.clone())).collect();
+        assert_eq!(self.states, expected, "{context}");
+    }
+}
+
+/// A node with a funded default wallet, and the address of the wallet `shop`.
+fn node_and_shop() -> (Node, String) {
+    let node = Node::like_dev();
+    node.mine_to_wallet("", 3);
+    let shop = node.open_shop();
+    (node, shop)
+}
+
+fn pay(node: &Node, address: &str, amount: u32) -> Value {
+    node.wallet_call("", "sendtoaddress", json!([address, amount]))
+}
+
+fn wait_for_long_polls(node: &Node, count: usize) {
+    let (begun, method) = (Instant::now(), json!("listpaymentchanges"));
+    loop {
+        let info = node.call("getrpcinfo", json!([]));
+        let active = info["active_commands"].as_array().unwrap().iter();
+        if active.filter(|it| it["method"] == method).count() >= count {
+            return;
+        }
+        assert!(begun.elapsed() < Duration::from_secs(60), "{info}");
+    }
+}
+
+#[test]
+fn client_hears_of_each_confirmation_that_it_wants() {
+    let (node, shop) = node_and_shop();
+    let mut follower = Follower::new("shop", 3);
+    assert!(follower.poll(&node).is_empty());
+    let old = pay(&node, &shop, 2);
+    assert_eq!(follower.poll(&node), ["2 pending 0"]);
+    node.wallet_call("", "bumpfee", json!([old]));
+    assert_eq!(follower.poll(&node), ["2 replaced 0", "2 pending 0"]);
+    for expected in [
+        &["2 confirmed 1"][..],
+        &["2 confirmed 2"],
+        &["2 confirmed 3"],
+        &[],
+    ] {
+        assert!(follower.poll(&node).is_empty());
+        node.mine_elsewhere(1);
+        assert_eq!(follower.poll(&node), expected);
+    }
+    // It would otherwise never hear that the payment has the four that it wants now.
+    follower.confirmations = 4;
+    assert_eq!(follower.poll(&node), ["2 confirmed 4"]);
+}
+
+#[test]
+fn client_that_was_away_hears_of_a_loss_and_of_its_return() {
+    for is_reloaded in [false, true] {
+        let node = Node::like_dev();
+        node.mine_to_wallet("", 1);
+        pay(&node, &node.open_shop(), 5);
+        node.mine_elsewhere(3);
+        let mut follower = Follower::new("shop", 1);
+        assert_eq!(follower.poll(&node), ["5 confirmed 3"]);
+        let block = node.fork_at(1);
+        let reload = || is_reloaded.then(|| node.reload("shop"));
+        reload();
+        assert_eq!(follower.clone().poll(&node), ["5 lost 0"]);
+        // The cursor's block returns, so the chain alone does not show what the client has seen.
+        follower.poll_and_crash(&node);
+        node.return_to(&block);
+        reload();
+        assert_eq!(follower.poll(&node), ["5 confirmed 4"]);
+    }
+}
+
+#[test]
+fn rescan_reports_payments_far_below_the_cursor() {
+    let (node, _) = node_and_shop();
+    let address = node.wallet_call("", "getnewaddress", json!([]));
+    pay(&node, address.as_str().unwrap(), 4);
+    node.mine_elsewhere(110);
+    node.call("createwallet", json!(["watch", true]));
+    let mut follower = Follower::new("watch", 1);
+    assert!(follower.poll(&node).is_empty());
+    node.wallet_call("watch", "importaddress", json!([address]));
+    assert_eq!(follower.poll(&node), ["4 confirmed 110"]);
+    // A restart does not repeat what is settled.
+    node.reload("watch");
+    assert!(follower.poll(&node).is_empty());
+}
+
+#[test]
+fn no_failure_is_reported_before_the_node_has_the_blocks() {
+    let ((old, shop), new) = (node_and_shop(), Node::like_dev());
+    pay(&old, &shop, 2);
+    old.mine_elsewhere(1);
+    let mut follower = Follower::new("shop", 1);
+    assert_eq!(follower.poll(&old), ["2 confirmed 1"]);
+    let copy = old.dir.path().join("copy.json");
+    old.wallet_call("shop", "backupwallet", json!([copy]));
+    new.call("restorewallet", json!(["shop", copy]));
+    let submit = |method, getter| {
+        for height in 1..=4 {
+            let hash = old.call("getblockhash", json!([height]));
+            new.call(method, json!([old.call(getter, json!([hash, false]))]));
+        }
+    };
+    submit("submitheader", "getblockheader");
+    let held = new.wallet_call("shop", "listpaymentchanges", json!([follower.cursor, 1, 0]));
+    assert_eq!(
+        held,
+        json!({ "payments": [], "cursor": follower.cursor, "syncing": true })
+    );
+    thread::scope(|scope| {
+        let waiting = scope.spawn(|| follower.wait(&new, 600));
+        wait_for_long_polls(&new, 1);
+        submit("submitblock", "getblock");
+        assert_eq!(waiting.join().unwrap(), ["2 confirmed 1"]);
+    });
+}
+
+#[test]
+fn long_list_ends_with_a_block_and_continues() {
+    let (node, shop) = node_and_shop();
+    for amount in 1..=12 {
+        pay(&node, &shop, amount);
+        if amount % 3 == 0 {
+            node.mine_elsewhere(1);
+        }
+    }
+    let mut follower = Follower::new("shop", 1);
+    assert_eq!([(); 3].map(|()| follower.poll(&node).len()), [9, 3, 0]);
+    follower.assert_catches_up(&node, "in pages");
+    Follower::new("shop", 100).assert_catches_up(&node, "with every page inside the depth");
+    follower.cursor = json!("now");
+    assert!(follower.wait(&node, 600).is_empty() && follower.poll(&node).is_empty());
+}
+
+#[test]
+fn foreign_cursor_and_bad_arguments_are_rejected() {
+    let (node, _) = node_and_shop();
+    let mut follower = Follower::new("", 1);
+    follower.poll(&node);
+    for params in [
+        json!([follower.cursor]),
+        json!(["12"]),
+        json!(["", 0]),
+        json!(["", 1, 601]),
+    ] {
+        assert_eq!(
+            node.wallet_error_code("shop", "listpaymentchanges", params),
+            -8
+        );
+    }
+    let params = json!([follower.cursor, 1, 0]);
+    let response = node.post_to(
+        "/?wallet=shop",
+        json!({ "method": "listpaymentchanges", "params": params }).to_string(),
+    );
+    assert_eq!(response.status, 400);
+}
+
+#[test]
+fn wait_ends_with_a_block_or_another_call_or_in_time() {
+    let (node, _) = node_and_shop();
+    let mut follower = Follower::new("", 1);
+    assert!(follower.wait(&node, 1).is_empty());
+    let mut after = |action: &dyn Fn() -> Value| {
+        thread::scope(|scope| {
+            let waiting = scope.spawn(|| follower.wait(&node, 600));
+            wait_for_long_polls(&node, 1);
+            action();
+            waiting.join().unwrap()
+        })
+    };
+    assert_eq!(after(&|| pay(&node, EXTERNAL, 2)), ["2 pending 0"]);
+    assert_eq!(after(&|| node.mine_elsewhere(1)), ["2 confirmed 1"]);
+    let locked = json!([{ EXTERNAL: 3 }, null, null, null, { "locktime": 1_000 }]);
+    assert_eq!(
+        after(&|| node.wallet_call("", "send", locked.clone())),
+        ["3 waiting 0"]
+    );
+    let txid = node.wallet_call("", "listpayments", json!([5]))["payments"].take();
+    let txid = &txid
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|it| it["state"] == "waiting")
+        .unwrap()["txid"];
+    assert_eq!(
+        after(&|| node.wallet_call("", "abandontransaction", json!([txid]))),
+        ["3 dropped 0"]
+    );
+}
+
+/// The wallet is locked, as in a rescan, so that the clients wait for it and not only for a change.
+#[test]
+fn waiting_clients_leave_room_for_other_calls() {
+    let (node, shop) = node_and_shop();
+    let (context, is_rejected) = (&node.context, AtomicBool::new(false));
+    let wait = || {
+        let response = node.request_at("/wallet/shop", "listpaymentchanges", json!(["", 1, 600]));
+        is_rejected.fetch_or(response["error"]["code"] == -1, Ordering::Relaxed);
+        response["result"]["payments"].as_array().map(Vec::len)
+    };
+    thread::scope(|scope| {
+        let wallet = context.wallet.select(Some("shop")).unwrap();
+        let clients = wallet.with_synced(&context.wallet_context(), |_| {
+            let clients: Vec<_> = (0..97).map(|_| scope.spawn(wait)).collect();
+            let begun = Instant::now();
+            while !is_rejected.load(Ordering::Relaxed) {
+                assert!(begun.elapsed() < Duration::from_secs(60));
+                thread::sleep(Duration::from_millis(5));
+            }
+            assert_eq!(node.call("getblockcount", json!([])), 3);
+            clients
+        });
+        pay(&node, &shop, 1);
+        node.mine_elsewhere(1);
+        let lengths = clients
+            .unwrap()
+            .into_iter()
+            .filter_map(|it| it.join().unwrap());
+        assert_eq!(lengths.collect::<Vec<_>>(), [1; 96]);
+    });
+}

@@ -1,0 +1,108 @@
+//! The cursor with which a client follows a wallet's payments. Clients store its text, so later releases
+//! must read it.
+
+use std::fmt;
+
+use itertools::Itertools;
+use quarry_core::primitives::BlockHash;
+
+/// What a client knows of a wallet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Cursor {
+    /// The last block whose payments it knows, and the height of that block.
+    pub(super) block: (BlockHash, u32),
+    /// The number up to which it has heard of confirmations.
+    pub(super) confirmations: u32,
+    pub(super) history: HistoryEnd,
+    pub(super) position: LogPosition,
+}
+
+/// Identifies the start of a wallet's history on one network.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct HistoryEnd {
+    /// In bytes.
+    pub(super) length: u64,
+    pub(super) digest: u64,
+}
+
+/// A position in a [`ChangeLog`](super::ChangeLog).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LogPosition {
+    /// The log's random ID.
+    pub(super) log: u64,
+    /// The number of the last change.
+    pub(super) change: u64,
+}
+
+/// From where a client wants the changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Since {
+    Start,
+    Now,
+    Cursor(Cursor),
+}
+
+impl Since {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let fields = match text.trim() {
+            "" => return Some(Self::Start),
+            "now" => return Some(Self::Now),
+            text => text.split('-'),
+        };
+        let [height, hash, confirmations, length, digest, log, change] = fields.collect_array()?;
+        Some(Self::Cursor(Cursor {
+            block: (hash.parse().ok()?, height.parse().ok()?),
+            confirmations: confirmations.parse().ok()?,
+            history: HistoryEnd {
+                length: length.parse().ok()?,
+                digest: u64::from_str_radix(digest, 16).ok()?,
+            },
+            position: LogPosition {
+                log: u64::from_str_radix(log, 16).ok()?,
+                change: change.parse().ok()?,
+            },
+        }))
+    }
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ((hash, height), confirmations) = (self.block, self.confirmations);
+        let HistoryEnd { length, digest } = self.history;
+        let LogPosition { log, change } = self.position;
+        write!(
+            f,
+            "{height}-{hash}-{confirmations}-{length}-{digest:x}-{log:x}-{change}"
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_cursor_keeps_its_meaning() {
+        let text = format!("12-{}-3-4096-ab-cd-7", "11".repeat(32));
+        let cursor = Cursor {
+            block: (BlockHash::from_bytes([0x11; 32]), 12),
+            confirmations: 3,
+            history: HistoryEnd {
+                length: 4096,
+                digest: 0xab,
+            },
+            position: LogPosition {
+                log: 0xcd,
+                change: 7,
+            },
+        };
+        assert_eq!(cursor.to_string(), text);
+        assert_eq!(
+            Since::parse(&format!("{text}\r\n")),
+            Some(Since::Cursor(cursor))
+        );
+        for invalid in ["12", &text[..text.len() - 1], &format!("{text}-1"), "é"] {
+            assert_eq!(Since::parse(invalid), None, "{invalid}");
+        }
+    }
+}

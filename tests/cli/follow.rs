@@ -1,0 +1,152 @@
+//! `wallet history --follow`, and the manual's shop.
+
+use std::fs;
+
+use serde_json::Value;
+use test_support::cli::{DataDir, Node, wait_until};
+
+use crate::payment_fate::easy_network;
+
+fn run(datadir: &DataDir, line: &str) -> String {
+    datadir
+        .run(&line.split(' ').collect::<Vec<_>>())
+        .ok()
+        .trim()
+        .to_owned()
+}
+
+fn new_address(datadir: &DataDir) -> String {
+    run(datadir, "create-wallet").replace("New address: ", "")
+}
+
+fn read(datadir: &DataDir, name: &str) -> String {
+    fs::read_to_string(datadir.file(name)).unwrap_or_default()
+}
+
+/// Starts a command in the data directory, and appends its output to the files `out` and `err`.
+fn start(datadir: &DataDir, line: &str) -> Node {
+    let setup = r#"cd "$QUARRY_DATADIR"; PATH="$(dirname "$quarry"):$PATH""#;
+    datadir.spawn_shell(&format!("{setup}; exec {line} >>out 2>>err"))
+}
+
+fn wait_for(datadir: &DataDir, file: &str, text: &str) {
+    wait_until(&format!("{file} has '{text}'"), || {
+        read(datadir, file).contains(text)
+    });
+}
+
+#[test]
+fn shop_of_the_manual_ships_once_and_hears_of_a_loss() {
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_CHAIN", "regtest");
+    let manual = include_str!("../../docs/wallet.md");
+    let script = manual
+        .split("```python\n")
+        .nth(1)
+        .unwrap()
+        .split("```")
+        .next();
+    fs::write(datadir.file("shop.py"), script.unwrap()).unwrap();
+    let [paid, cheap, doomed] = [(); 3].map(|()| new_address(&datadir));
+    run(&datadir, "--wallet buyer create-wallet");
+    run(&datadir, "--wallet buyer mine 104");
+    let mut node = datadir.up(&[]);
+    let pay = |address: &str, amount: u32| {
+        let receipt = run(
+            &datadir,
+            &format!("--wallet buyer send --to {address} --amount {amount}"),
+        );
+        receipt.lines().last().unwrap().to_owned()
+    };
+    let mine = |blocks: u32| run(&datadir, &format!("--wallet buyer mine {blocks}"));
+    let shop = start(&datadir, "python3 -u shop.py");
+    pay(&cheap, 1);
+    pay(&paid, 2);
+    mine(3);
+    wait_for(&datadir, "out", "ship");
+    let txid = pay(&doomed, 2);
+    mine(2);
+    // The loss happens while the shop is away, and the node restarts.
+    shop.signal("-KILL");
+    drop(shop);
+    run(&datadir, &format!("reorg 2 --double-spend {txid}"));
+    node.signal("-TERM");
+    node.wait();
+    let _shop = start(&datadir, "python3 -u shop.py");
+    wait_for(&datadir, "err", "waiting for the node");
+    let _node = datadir.up(&[]);
+    wait_for(&datadir, "out", "lost");
+    // Once this order has shipped, the shop has seen everything before it.
+    pay(&cheap, 1);
+    mine(3);
+    wait_for(&datadir, "out", &format!("ship {cheap}"));
+    let reason = "another transaction, in block 108, has spent the coins that it needs";
+    let out = read(&datadir, "out");
+    let mut lines: Vec<&str> = out.lines().collect();
+    lines.dedup();
+    assert_eq!(
+        lines,
+        [
+            format!("ship {paid}"),
+            format!("lost {doomed}: {reason}"),
+            format!("ship {cheap}")
+        ]
+    );
+    assert_eq!(out.matches("ship").count(), 2);
+}
+
+#[test]
+fn program_can_resume_after_any_line_until_a_restore_removes_payments() {
+    let datadir = easy_network();
+    let address = new_address(&datadir);
+    run(&datadir, "mine 2");
+    let _node = datadir.up(&["--no-mine"]);
+    run(&datadir, "snapshot save empty");
+    for id in ["a", "b"] {
+        run(
+            &datadir,
+            &format!("send --to {address} --amount 1 --id {id}"),
+        );
+    }
+    // The command ends when its reader does.
+    let first = |count: usize, cursor: &str| -> Vec<Value> {
+        let line = format!(
+            r#""$quarry" --json wallet history --follow --cursor '{cursor}' | head -n {count}"#
+        );
+        let lines = datadir.shell(&line).ok();
+        lines
+            .lines()
+            .map(|it| serde_json::from_str(it).unwrap())
+            .collect()
+    };
+    let lines = first(2, "");
+    assert_eq!([&lines[0]["id"], &lines[1]["id"]], ["a", "b"]);
+    assert_eq!(lines[0]["cursor"], "");
+    let cursor = lines[1]["cursor"].as_str().unwrap();
+    run(&datadir, &format!("send --to {address} --amount 1 --id c"));
+    assert_eq!(first(1, cursor)[0]["id"], "c");
+    run(&datadir, "snapshot restore empty --forget-ids");
+    let resumed = datadir.run(&["wallet", "history", "--follow", "--cursor", cursor]);
+    resumed.fails(1, &["a reset or a restore", "start without a cursor"]);
+    let limited = datadir.run(&["--json", "wallet", "history", "--follow", "--count", "1"]);
+    limited.fails(2, &["--cursor now"]);
+}
+
+#[test]
+fn person_reads_the_history_and_then_each_change() {
+    let datadir = easy_network();
+    let address = new_address(&datadir);
+    run(&datadir, "mine 2");
+    let _node = datadir.up(&["--no-mine"]);
+    let _follower = start(&datadir, "quarry wallet history --follow --confirmations 2");
+    wait_for(
+        &datadir,
+        "out",
+        "No payments yet.\nRewards: 100 from 2 blocks.\n",
+    );
+    run(&datadir, &format!("send --to {address} --amount 1"));
+    for state in [": pending\n", ": 1 confirmation\n", ": 2 confirmations\n"] {
+        wait_for(&datadir, "out", state);
+        run(&datadir, "mine 1");
+    }
+}
