@@ -47,6 +47,11 @@ bench-costs: #- Measure the CPU time of a miner's wallet and of a start; ARGS="-
 	$(CARGO) build --release --locked
 	python3 -B benches/long_chain/costs.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
 
+bench-follow: #- Time a wallet's stream of changes with 100 and with 100,000 payments
+	@deploy/setup
+	$(CARGO) build --release --locked
+	python3 -B benches/long_chain/follow.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
+
 bench-growth: #- List the commands, RPC methods and routes whose cost grows faster than their answers
 	@deploy/setup
 	$(CARGO) build --release --locked

@@ -92,6 +92,7 @@ def calls(node: Node, values: dict[str, Any]) -> dict[str, list[Any]]:
         "getblocktemplate": [{"rules": ["segwit"]}],
         "gettxspendingprevout": [values["spent"], {"mempool_only": False}],
         "joinpsbts": [[psbt, node.call("createpsbt", values["spent"], {})]],
+        "listpaymentchanges": [node.call("listpaymentchanges", "now")["cursor"], 1, 0],
         "listsinceblock from the tip": [values["block"]],
         "listunspent of ten coins": [1, 9_999_999, [], True, {"maximumCount": 10}],
         "scantxoutset": ["start", values["scanobjects"]],

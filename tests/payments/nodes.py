@@ -78,6 +78,8 @@ class Node:
     ) -> None:
         self.binary, self.wallet, self.host, self.chain = binary, wallet, host, chain
         self.has_moved = False
+        # Whether a snapshot has replaced the history since the follower last started over.
+        self.has_restored = False
         self.variables: dict[str, str] = {}
         self.process: subprocess.Popen[str] | None = None
         self.children: list[subprocess.Popen[str]] = []

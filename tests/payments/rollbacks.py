@@ -47,6 +47,7 @@ class Rollbacks:
     def restore_snapshot(self, _: Node) -> None:
         node, name = self.shop.unite(), f"before-{self.shop.orders}"
         node.run("snapshot", "save", name)
+        node.has_restored = True
         self.roll_back(node, "snapshot", "restore", name)
 
     def roll_back(self, node: Node, *command: str) -> None:

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable
 
 import checks
+from follower import Follower
 from ledger import COIN, NOBODY, Chain, Coin
 from network import Network
 from nodes import TIMEOUT, Failure, Node, Wallet, pause, wait_for
@@ -36,6 +37,9 @@ class Walk:
         # The payments, and the sender of each transaction, since the last healing.
         self.payments: list[Payment] = []
         self.senders: dict[str, Node] = {}
+        self.followers: dict[Node, Follower] = {}
+        # The followers have their own generator, because their number of choices depends on timing.
+        self.follower_choices = random.Random(seed)
 
     def run(self, payments: int) -> None:
         """Takes each kind of step once, then random steps until enough payments are reported.
@@ -76,9 +80,23 @@ class Walk:
         node = self.choose()
         self.log.append(f"{step.__name__} {node}")
         self.steps[step.__name__] += 1
+        for each in self.nodes:
+            self.follower(each).step()
         step(node)
         if step not in (self.mine, self.pay_at_once):
             self.check_states()
+
+    def follower(self, node: Node) -> Follower:
+        if node not in self.followers:
+            self.followers[node] = Follower(node, self.follower_choices)
+        return self.followers[node]
+
+    def check_followers(self) -> None:
+        for follower in map(self.follower, self.nodes):
+            follower.check()
+            self.outcomes["states of followers"] += len(follower.states)
+            self.outcomes["starts of followers"] += follower.resumes
+            follower.resumes = 0
 
     def check_states(self) -> None:
         tips = {node: node.tip() for node in self.network.running()}
@@ -163,6 +181,8 @@ class Walk:
         return node
 
     def remove(self, node: Node) -> None:
+        if node in self.followers:
+            self.followers.pop(node).stop()
         self.network.stop(node, signal.SIGKILL)
         del self.network.sides[node]
         shutil.rmtree(node.path)
@@ -420,6 +440,7 @@ class Walk:
                 self.outcomes["lost without safer coins"] += 1
         for node in self.network.sides:
             checks.check_balance(chain, node)
+        self.check_followers()
         if self.twin:
             self.remove(self.twin)
         self.check_stopped_and_restored(chain, replace or self.random.choice(self.nodes), replace)

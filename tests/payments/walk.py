@@ -35,6 +35,8 @@ OUTCOMES = [
     "priced without",
     "retries of a confirmed order",
     "retries of a removed order",
+    "starts of followers",
+    "states of followers",
 ]
 
 
