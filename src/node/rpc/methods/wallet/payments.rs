@@ -12,7 +12,7 @@ use crate::rpc::results::{
 };
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::wallet::{Total, WalletTx};
-use crate::wallet_service::fate::{ChangeLog, Effect, Fate, Since, id_of};
+use crate::wallet_service::fate::{ChangeLog, Effect, Fate, PaymentState, Since, id_of};
 use crate::wallet_service::{Error, NextChange, OpenWallet, idempotency};
 
 /// The longest wait for a change, in seconds, so that a vanished client cannot hold a connection forever.
@@ -189,29 +189,23 @@ fn changes(
     let is_partial = context.peers.is_chain_partial();
     let read = |open: &OpenWallet<'_>, log: &mut ChangeLog| -> Result<_, Error> {
         let (payments, next) = log.since(&context, open, &since, confirmations)?;
-        Ok((
-            payments
-                .iter()
-                .map(|tx| entry(call, open, tx))
-                .collect::<Vec<_>>(),
-            next,
-        ))
-    };
-    let (found, changed) = call.context.wallet.follow(&context, call.wallet, read)?;
-    let (payments, next) = found?;
-    let syncing = is_partial && payments.iter().any(|it| it.state.has_failed());
-    let (payments, cursor) = match syncing {
-        true => (Vec::new(), cursor.to_owned()),
-        false => (payments, next.to_string()),
-    };
-    Ok((
-        ListPaymentChanges {
+        let mut states = payments
+            .iter()
+            .map(|tx| Fate::of(&context, open, tx).state());
+        let syncing = is_partial && states.any(PaymentState::has_failed);
+        let (payments, cursor) = match syncing {
+            true => (Vec::new(), cursor.to_owned()),
+            false => (payments, next.to_string()),
+        };
+        let payments = payments.iter().map(|tx| entry(call, open, tx)).collect();
+        Ok(ListPaymentChanges {
             payments,
             cursor,
             syncing,
-        },
-        changed,
-    ))
+        })
+    };
+    let (found, changed) = call.context.wallet.follow(&context, call.wallet, read)?;
+    Ok((found?, changed))
 }
 
 fn entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> PaymentEntry {

@@ -166,6 +166,7 @@ fn rescan_reports_payments_far_below_the_cursor() {
 #[test]
 fn no_failure_is_reported_before_the_node_has_the_blocks() {
     let ((old, shop), new) = (node_and_shop(), Node::like_dev());
+    old.mine_elsewhere(7);
     pay(&old, &shop, 2);
     old.mine_elsewhere(1);
     let mut follower = Follower::new("shop", 1);
@@ -174,7 +175,7 @@ fn no_failure_is_reported_before_the_node_has_the_blocks() {
     old.wallet_call("shop", "backupwallet", json!([copy]));
     new.call("restorewallet", json!(["shop", copy]));
     let submit = |method, getter| {
-        for height in 1..=4 {
+        for height in 1..=11 {
             let hash = old.call("getblockhash", json!([height]));
             new.call(method, json!([old.call(getter, json!([hash, false]))]));
         }
