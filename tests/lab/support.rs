@@ -23,7 +23,7 @@ impl Lab {
     }
 
     pub fn start_in(datadir: DataDir, flags: &str) -> Self {
-        let line = format!("network --dashboard-listen 127.0.0.1:0 {flags}");
+        let line = format!("network {flags} --dashboard-listen 127.0.0.1:0");
         let mut process = datadir.spawn(&Vec::from_iter(line.split_whitespace()));
         let lines = process.lines();
         thread::spawn(move || lines.count());
