@@ -206,7 +206,7 @@ def test_teachers_token_reaches_neither_a_student_nor_the_projector(page, open_p
 def test_class_is_private_until_a_browser_has_its_code(
     page: Page, open_phone: Callable[..., Page], quarry: Quarry
 ) -> None:
-    flags, listen = ["--nodes", 1, "--no-mine"], f"127.0.0.1:{free_port()}"
+    flags, listen = ["--nodes", 1, "--block-time", "1s"], f"127.0.0.1:{free_port()}"
     lab = quarry.start_class(*flags, listen=listen)
     phone = join(open_phone(), lab.join_url(), "Zenobia")
     button(phone, "Chain").click()
