@@ -318,7 +318,11 @@ fn stuck_node_is_named_with_its_reason_until_it_follows_again() {
     }
 
     lab.run("heal").fails(1, &["node 3 stays apart", REASON]);
-    let mut shown = lab.column("conditions");
+    let mut shown = Value::Null;
+    wait_until("the lab shows the reason", || {
+        shown = lab.column("conditions");
+        shown[2] != json!([])
+    });
     assert_eq!([&shown[0], &shown[1]], [&json!([]); 2]);
     let shown = shown[2][0].as_object_mut().unwrap();
     assert_eq!(shown.remove("blocking"), Some(json!(true)));
