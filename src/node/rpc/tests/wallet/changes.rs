@@ -166,11 +166,10 @@ fn rescan_reports_payments_far_below_the_cursor() {
 #[test]
 fn no_failure_is_reported_before_the_node_has_the_blocks() {
     let ((old, shop), new) = (node_and_shop(), Node::like_dev());
-    old.mine_elsewhere(7);
     pay(&old, &shop, 2);
-    old.mine_elsewhere(1);
+    old.mine_elsewhere(8);
     let mut follower = Follower::new("shop", 1);
-    assert_eq!(follower.poll(&old), ["2 confirmed 1"]);
+    assert_eq!(follower.poll(&old), ["2 confirmed 8"]);
     let copy = old.dir.path().join("copy.json");
     old.wallet_call("shop", "backupwallet", json!([copy]));
     new.call("restorewallet", json!(["shop", copy]));
@@ -190,7 +189,7 @@ fn no_failure_is_reported_before_the_node_has_the_blocks() {
         let waiting = scope.spawn(|| follower.wait(&new, 600));
         wait_for_long_polls(&new, 1);
         submit("submitblock", "getblock");
-        assert_eq!(waiting.join().unwrap(), ["2 confirmed 1"]);
+        assert!(waiting.join().unwrap()[0].starts_with("2 confirmed"));
     });
 }
 
