@@ -59,6 +59,7 @@ pub(super) fn run(
         None => config(context, flags, args.targets.len())?,
     };
     check_config(&config).map_err(CliError::usage)?;
+    let access = start::access(flags)?;
     let attachment = Attachment {
         timeout: flags.detach.then_some(DETACH_TIMEOUT),
         is_scenario: scenario.is_some(),
@@ -68,7 +69,7 @@ pub(super) fn run(
         ..for_scenario(&args.targets, &args.credentials)?
     };
     let source = Source::Nodes(NodeSource::Attached(attachment));
-    let session = start::session_config(flags, config, source, scenario)?;
+    let session = start::session_config(flags, access, config, source, scenario);
     terminal::run(context, flags, session, caller)
 }
 

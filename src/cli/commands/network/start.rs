@@ -72,7 +72,7 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
             log_level: context.settings.log_level.clone(),
         })),
     };
-    let mut session = session_config(flags, config, source, scenario)?;
+    let mut session = session_config(flags, access(flags)?, config, source, scenario);
     if let Some(directory) = &args.lessons {
         session.materials = Materials::load(directory, backend).map_err(CliError::usage)?;
     }
@@ -111,15 +111,25 @@ fn class_config(context: &Context, flags: &LabArgs) -> CliResult<LabConfig> {
     })
 }
 
+/// Reads who may use the dashboard.
+pub(super) fn access(flags: &LabArgs) -> CliResult<Access> {
+    let hosts = flags.allow_host.iter().map(|name| clean(name).to_owned());
+    Ok(Access {
+        token: token()?,
+        hosts: hosts.collect(),
+        ticket: Ticket::default(),
+    })
+}
+
 /// Adds the dashboard's flags to the other parts of a session.
 pub(super) fn session_config(
     flags: &LabArgs,
+    access: Access,
     config: LabConfig,
     source: Source,
     scenario: Option<Scenario>,
-) -> CliResult<SessionConfig> {
-    let hosts = flags.allow_host.iter().map(|name| clean(name).to_owned());
-    Ok(SessionConfig {
+) -> SessionConfig {
+    SessionConfig {
         home: scenario.is_none().then(|| config.clone()),
         class: None,
         materials: Materials::default(),
@@ -127,12 +137,8 @@ pub(super) fn session_config(
         source,
         scenario,
         listen: flags.dashboard_listen.unwrap_or_default(),
-        access: Access {
-            token: token()?,
-            hosts: hosts.collect(),
-            ticket: Ticket::default(),
-        },
-    })
+        access,
+    }
 }
 
 pub(super) fn scenario(args: &LabArgs, backend: BackendKind) -> CliResult<Option<Scenario>> {
