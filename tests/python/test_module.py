@@ -45,13 +45,11 @@ def test_single_run_has_the_rows_that_it_has_in_a_sweep():
 
 def test_dict_and_file_give_the_same_blocks(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    Path("links.csv").write_text("source,target\nNA,b\n")
+    Path("links.csv").write_text("source,target\n'NA,b\n")
     Path("stale-rate").write_text("network = { links = 'links.csv', latency = '0.25s' }\nend.blocks = 200")
     network = {"links": "links.csv", "latency": timedelta(milliseconds=250), "jitter": None}
-    with pytest.warns(QuarryWarning, match="read as the name of a node"):
-        from_file = simulate(Path("stale-rate"))
-    with pytest.warns(QuarryWarning, match="read as the name of a node"):
-        experiment = simulate(SHORT | {"title": 'a "b" \\ 😀', "network": network})
+    from_file = simulate(Path("stale-rate"))
+    experiment = simulate(SHORT | {"title": 'a "b" \\ 😀', "network": network})
     assert experiment.summary["title"] == 'a "b" \\ 😀'
     assert set(experiment.blocks.miner) == {"NA", "b"}
     assert experiment.blocks.equals(from_file.blocks)

@@ -1,6 +1,7 @@
 //! Reads the file of `--finds`, in the forms in which spreadsheets save a CSV file.
 
 use std::fs;
+use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,11 +13,12 @@ use quarry_core::util::format;
 use quarry_core::util::input::{clean, read_text};
 use quarry_sim::error::LabError;
 use quarry_sim::model::names::NodeNames;
-use quarry_sim::model::spreadsheet::{decimal_mark, number, shown};
+use quarry_sim::model::spreadsheet::{decimal_mark, number, shown, whole};
 use quarry_sim::model::table::{LineError, Table};
 use quarry_sim::report::state::digest;
-use quarry_sim::scenario::{Numbers, Scenario};
+use quarry_sim::scenario::Scenario;
 use quarry_sim::simulator::GivenFind;
+use unicode_normalization::UnicodeNormalization;
 
 const TIME: &str = "found_at";
 const MINER: &str = "miner";
@@ -28,25 +30,21 @@ const MAX_FINDS: usize = 10_000_000;
 const MAX_SECONDS: f64 = 4e12;
 /// The first find comes this many mean intervals after the start only if the times have another origin.
 const LATE_START: u32 = 30;
-
-/// Reads a whole number, which a spreadsheet may show with decimals.
-fn whole(text: &str) -> Option<usize> {
-    let text = clean(text);
-    let (digits, zeros) = text.split_once(['.', ',']).unwrap_or((text, ""));
-    digits
-        .parse()
-        .ok()
-        .filter(|_| zeros.bytes().all(|byte| byte == b'0'))
-}
+/// The times of a real run include the start of its nodes, which takes less than this.
+const MAX_START: Duration = Duration::from_secs(600);
 
 /// The finds of a file, whose miners are not yet nodes of a scenario.
 #[derive(Debug)]
 pub(super) struct FindsFile {
     path: String,
-    /// The time and the index in `miners` of each find, in the order of the times.
-    finds: Vec<(Duration, usize)>,
+    /// The time of each find, its index in `miners` and a hash of its row, in the order of the times.
+    finds: Vec<(Duration, usize, u64)>,
     /// Each miner as the file gives it, with the first line that has it.
     miners: IndexMap<String, u64>,
+    /// The line of the header.
+    line: u64,
+    /// Whether the file lists the blocks of a run.
+    has_hashes: bool,
 }
 
 impl FindsFile {
@@ -62,9 +60,20 @@ impl FindsFile {
             path,
             finds: Vec::new(),
             miners: IndexMap::new(),
+            line: 1,
+            has_hashes: Table::header(text, [&["hash"], &[TIME]]).is_ok(),
         };
         file.add_rows(text).map_err(|problem| file.error(problem))?;
-        file.finds.sort_by_key(|(time, _)| *time);
+        file.finds.sort_by_key(|(time, ..)| *time);
+        let mut groups = file.finds.chunk_by(|a, b| a.0 == b.0);
+        if let Some(finds) = groups.find(|finds| finds.len() > 1 && !finds.iter().all_unique()) {
+            let message = format!(
+                "several rows at {} s are the same; remove the duplicates or, if each is a block, \
+                 add a column that numbers the rows",
+                finds[0].0.as_secs_f64()
+            );
+            return Err(file.error((file.line, message)));
+        }
         Ok(file)
     }
 
@@ -81,13 +90,9 @@ impl FindsFile {
             .body(is_data)
             .flatten()
             .map(|(line, row)| (line, time(&row)));
-        let mark = decimal_mark(times, table.delimiter).map_err(|(line, time)| {
-            let message = format!(
-                "{TIME} {time} can have decimals or a thousands separator; save the times with six \
-                 decimals"
-            );
-            (line, message)
-        })?;
+        let mark = decimal_mark(times, table.delimiter)?;
+        self.line = table.line;
+        let hasher = RandomState::new();
         for row in table.body(is_data) {
             let (line, row) = row?;
             let problem = |message: &str| Err((line, message.to_owned()));
@@ -104,7 +109,8 @@ impl FindsFile {
             };
             let miner = self.miners.entry(miner.trim().to_owned());
             let time = Duration::from_micros((seconds * 1e6).round() as u64);
-            self.finds.push((time, miner.index()));
+            self.finds
+                .push((time, miner.index(), hasher.hash_one(row.as_slice())));
             miner.or_insert(line);
         }
         if self.finds.is_empty() {
@@ -120,19 +126,21 @@ impl FindsFile {
     /// Identifies the finds, whatever the form of the file.
     pub(super) fn digest(&self) -> String {
         let mut bytes = Vec::new();
-        for (time, miner) in &self.finds {
+        for (time, miner, _) in &self.finds {
             bytes.extend((time.as_micros() as u64).to_le_bytes());
             bytes.extend(self.miners.keys()[*miner].bytes().chain([b'\n']));
         }
         digest(bytes)
     }
 
-    /// The node of each of `self.miners`.
-    fn resolve(&self, names: &NodeNames, numbers: Numbers) -> Result<Vec<usize>, LabError> {
+    /// The node of each of `self.miners`. A number means what it does in the scenario's graph files.
+    fn nodes(&self, scenario: &Scenario) -> Result<Vec<usize>, LabError> {
+        let (names, numbers) = (&NodeNames::of(&scenario.config)?, scenario.inputs.numbers);
         let resolve = |(miner, line): (&String, &u64)| {
             // Quarry's own files have a `'` before a name that starts like a formula.
             let unguarded = clean(miner).strip_prefix('\'').unwrap_or(miner);
-            let mut spellings = [miner, clean(miner), unguarded].into_iter();
+            let composed: String = clean(miner).nfc().collect();
+            let mut spellings = [miner, clean(miner), unguarded, &composed].into_iter();
             let found = spellings.find_map(|text| {
                 names
                     .named(text)
@@ -153,59 +161,27 @@ impl FindsFile {
         self.miners.iter().map(resolve).collect()
     }
 
-    /// The same with the numbers of the scenario's graph files, and a warning if they can be positions.
-    fn nodes(&self, scenario: &Scenario) -> Result<(Vec<usize>, Option<&'static str>), LabError> {
-        const AS_LABELS: &str = "the numbers of the miners were read as in the graph's files, and \
-            not as positions from 1; write names such as n3 to be sure";
-        const AS_POSITIONS: &str = "the numbers of the miners were read as positions from 1, \
-            because the graph's files lack one of them; write names such as n3 to be sure";
-        let names = NodeNames::of(&scenario.config)?;
-        match [scenario.inputs.numbers, Numbers::default()]
-            .map(|numbers| self.resolve(&names, numbers))
-        {
-            [Ok(labels), Ok(positions)] if labels != positions => Ok((labels, Some(AS_LABELS))),
-            [Err(_), Ok(positions)] => Ok((positions, Some(AS_POSITIONS))),
-            [labels, _] => Ok((labels?, None)),
-        }
-    }
-
-    /// Checks the miners against a scenario, and returns what may be a mistake in the file.
-    pub(super) fn warnings(&self, scenario: &Scenario) -> Result<Vec<String>, LabError> {
-        let (nodes, warning) = self.nodes(scenario)?;
-        let mut warnings: Vec<_> = warning.into_iter().map(str::to_owned).collect();
-        let simultaneous = self
-            .finds
-            .chunk_by(|a, b| a.0 == b.0)
-            .filter(|finds| finds.len() > 1);
-        let mut repeated =
-            simultaneous.filter(|finds| !finds.iter().map(|(_, miner)| nodes[*miner]).all_unique());
-        warnings.extend(repeated.next().map(|finds| {
-            format!(
-                "several rows have the same time and miner, first at {} s, and each became \
-                 a block; remove the rows that are duplicates",
-                finds[0].0.as_secs_f64()
-            )
-        }));
+    /// Checks the miners and the origin of the times against a scenario.
+    pub(super) fn check(&self, scenario: &Scenario) -> Result<(), LabError> {
+        self.nodes(scenario)?;
         let (first, last) = (self.finds[0].0, self.finds[self.finds.len() - 1].0);
         let interval = ((last - first) / self.count())
             .max(scenario.config.block_time.unwrap_or(Duration::from_secs(1)));
-        if first / LATE_START > interval {
-            warnings.push(format!(
-                "the first find is at {} s, and that wait counts in the mean interval and in all \
-                 rates; if these are Unix times, subtract the time of the start",
-                first.as_secs_f64()
-            ));
+        if first / LATE_START <= interval || self.has_hashes && first < MAX_START {
+            return Ok(());
         }
-        Ok(warnings
-            .iter()
-            .map(|text| format!("in the file of finds, {text}"))
-            .collect())
+        let message = format!(
+            "the first find is at {} s, and that wait would count in the mean interval and in all \
+             rates; subtract the time of the start from each {TIME}",
+            first.as_secs_f64()
+        );
+        Err(self.error((self.line, message)))
     }
 
     /// The finds with the nodes of a scenario.
     pub(super) fn for_scenario(&self, scenario: &Scenario) -> Result<Arc<[GivenFind]>, LabError> {
-        let (numbers, _) = self.nodes(scenario)?;
-        let find = |&(time, miner): &(Duration, usize)| GivenFind {
+        let numbers = self.nodes(scenario)?;
+        let find = |&(time, miner, _): &(Duration, usize, u64)| GivenFind {
             time,
             miner: numbers[miner],
         };
@@ -229,26 +205,34 @@ mod tests {
     }
 
     #[test]
-    fn miner_has_the_number_of_the_graph_and_a_doubt_causes_a_warning() {
+    fn miner_has_the_number_of_the_graph_and_a_doubt_is_rejected() {
         let graph = tempfile::NamedTempFile::new().unwrap();
         fs::write(&graph, "0 1\n1 2").unwrap();
         let scenario = scenario(&format!("network.links = {:?}", graph.path()));
-        for (rows, name, warning) in [
-            ("1,0\n2,1", "n0", ""),
-            ("1,n1\n1,n2", "n1", ""),
-            ("1,1", "n1", "as in the graph's files"),
-            ("1,1\n2,3", "n0", "read as positions"),
-            ("1,0\n1,1\n1,n0", "n0", "duplicates"),
-            ("1700000000,0\n1700000600,0", "n0", "Unix times"),
+        let first_miner = |text: String| {
+            let file = FindsFile::parse(String::new(), &text)?;
+            file.check(&scenario)?;
+            let miner = file.for_scenario(&scenario)?[0].miner;
+            Ok::<_, LabError>(format!(
+                "found by {}",
+                scenario.config.nodes[miner - 1].name
+            ))
+        };
+        for (more_columns, rows, expected) in [
+            ("", "1,0\n2,1", "found by n0"),
+            ("", "1,n1\n1,n2", "found by n1"),
+            ("", "1,1", "found by n1"),
+            ("", "1,1\n2,3", "line 3: unknown miner \"3\""),
+            ("", "1,0\n1,1\n1,0", "rows at 1 s are the same"),
+            (",hash", "1,0,aa\n1,0,bb", "found by n0"),
+            ("", "30,0\n31,0", "found by n0"),
+            ("", "40,0\n41,0", "subtract the time of the start"),
+            (",hash", "40,0,aa\n41,0,bb", "found by n0"),
+            (",hash", "1700000000,0,aa\n1700000600,0,bb", "subtract"),
         ] {
-            let file = FindsFile::parse(String::new(), &format!("found_at,miner\n{rows}")).unwrap();
-            let miner = file.for_scenario(&scenario).unwrap()[0].miner;
-            assert_eq!(scenario.config.nodes[miner - 1].name, name, "{rows}");
-            let found = file.warnings(&scenario).unwrap().concat();
-            assert!(
-                found.contains(warning) && found.is_empty() == warning.is_empty(),
-                "{rows}: {found}"
-            );
+            let found = first_miner(format!("found_at,miner{more_columns}\n{rows}"));
+            let found = found.unwrap_or_else(|error| error.to_string());
+            assert!(found.contains(expected), "{rows}: {found}");
         }
     }
 
@@ -361,7 +345,7 @@ mod tests {
             ),
             (
                 "found_at;miner\n1.234;1",
-                "line 2: found_at \"1.234\" can have decimals",
+                "line 2: \"1.234\" can have decimals",
             ),
             (
                 "found_at,miner\n1,2,alice",

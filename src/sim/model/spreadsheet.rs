@@ -4,12 +4,16 @@ use std::borrow::Cow;
 use std::io::Read;
 
 use csv::{ByteRecord, Reader, ReaderBuilder, StringRecord};
-use quarry_core::util::input::{clean, excerpt};
+use quarry_core::util::input::{clean, excerpt, quoted, truncate};
 
 /// The number of rows, such as a title, among which the header must be.
 pub(crate) const MAX_HEADER_ROW: usize = 20;
 /// Maximum size of a row. In memory, a row of short cells takes about twenty times as much.
 pub(crate) const MAX_ROW_BYTES: u64 = 8_000_000;
+/// Maximum number of characters of a header that an error shows.
+const MAX_SHOWN_HEADER: usize = 400;
+/// The most characters of a number with a thousands separator. An IP address could pass for a longer one.
+const MAX_GROUPED: usize = 7;
 
 /// The delimiters to try, beginning with one that a first line such as `sep=;` states.
 pub(crate) fn delimiters(text: &str) -> impl Iterator<Item = u8> {
@@ -35,6 +39,11 @@ pub fn cell(text: &str) -> Cow<'_, str> {
 /// The start of a cell, for an error message.
 pub fn shown(cell: &str) -> String {
     format!("{:?}", excerpt(cell))
+}
+
+pub(crate) fn shown_header(headings: &[String], delimiter: u8) -> String {
+    let header = headings.join(&char::from(delimiter).to_string());
+    quoted(truncate(&header, MAX_SHOWN_HEADER))
 }
 
 /// Whether a cell says that there is no value, as people, R, pandas, Julia and databases write that.
@@ -74,6 +83,11 @@ fn reader<R: Read>(text: R, delimiter: u8) -> Reader<R> {
 
 /// The line of the first row with more than about [`MAX_ROW_BYTES`], which [`rows`] must not get.
 pub(crate) fn oversized_row(text: &str, delimiter: u8) -> Option<u64> {
+    // Without quotation marks, each row is one line.
+    if !text.contains('"') {
+        let is_long = |(_, row): &(u64, &str)| row.len() as u64 > MAX_ROW_BYTES;
+        return Some((1..).zip(text.split('\n')).find(is_long)?.0);
+    }
     let mut reader = reader(text.as_bytes().take(MAX_ROW_BYTES), delimiter);
     let mut row = ByteRecord::new();
     while reader.read_byte_record(&mut row).ok()? && reader.get_ref().limit() > 0 {
@@ -98,6 +112,10 @@ pub fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = (u64, StringRecor
 
 /// Parses a number whose decimal mark is `mark`. It may have groups of three digits.
 pub fn number(text: &str, mark: char) -> Option<f64> {
+    // A shortcut for the plain cells of a large file.
+    if let ('.', Ok(number)) = (mark, text.parse::<f64>()) {
+        return number.is_finite().then_some(number);
+    }
     let (whole, fraction) = text.split_once(mark).unwrap_or((text, ""));
     let mut groups = whole.split(|c: char| c.is_whitespace() || ".,'’".contains(c));
     let mut digits = groups.next()?.to_owned();
@@ -114,16 +132,35 @@ pub fn number(text: &str, mark: char) -> Option<f64> {
         .filter(|number: &f64| number.is_finite())
 }
 
+/// Reads a whole number, to which a spreadsheet may have added decimals or a thousands separator.
+pub fn whole(cell: &str) -> Option<usize> {
+    // R writes 100000 as `1e+05`.
+    if cell.contains('+')
+        && let Ok(value @ 0.0..1e9) = cell.parse::<f64>()
+    {
+        return (value.fract() == 0.0).then_some(value as usize);
+    }
+    let mut endings = [".0", ",0", ".00", ",00"].into_iter();
+    let digits = endings
+        .find_map(|zeros| cell.strip_suffix(zeros))
+        .unwrap_or(cell);
+    let is_short = digits.chars().count() <= MAX_GROUPED && !digits.contains(['e', 'E', '-']);
+    digits
+        .parse()
+        .ok()
+        .or_else(|| Some(number(digits, '\0').filter(|_| is_short)? as usize))
+}
+
 /// Returns the decimal mark of some cells, each of which comes with its position. A number such as
 /// `1,234` can be read in two ways, so the mark comes from the first cell that cannot, or else from the
-/// delimiter. The error has a cell for which that is not enough.
+/// delimiter. The error is about a cell for which that is not enough.
 pub fn decimal_mark<P>(
     cells: impl Iterator<Item = (P, String)>,
     delimiter: u8,
 ) -> Result<char, (P, String)> {
     let usual = if delimiter == b';' { ',' } else { '.' };
     let mut ambiguous = None;
-    for (position, cell) in cells {
+    for (position, cell) in cells.filter(|(_, cell)| cell.contains(['.', ','])) {
         match (number(&cell, '.'), number(&cell, ',')) {
             (Some(_), None) => return Ok('.'),
             (None, Some(_)) => return Ok(','),
@@ -133,5 +170,7 @@ pub fn decimal_mark<P>(
             _ => {}
         }
     }
-    ambiguous.map_or(Ok(usual), Err)
+    let remedy = "save the numbers without separators, and not with three decimals";
+    let message = |cell| format!("{cell} can have decimals or a thousands separator; {remedy}");
+    ambiguous.map_or(Ok(usual), |(position, cell)| Err((position, message(cell))))
 }

@@ -1,5 +1,7 @@
 //! A CSV file whose header names its columns, in the forms in which spreadsheets save it.
 
+use std::borrow::Cow;
+
 use csv::StringRecord;
 use quarry_core::util::format;
 use quarry_core::util::input::clean;
@@ -12,46 +14,54 @@ use super::spreadsheet::{
 pub type LineError = (u64, String);
 
 pub struct Table<'a> {
-    text: &'a str,
+    pub(crate) text: Cow<'a, str>,
     pub delimiter: u8,
-    /// The line of the header.
+    /// The line of the header, or 0 if the file has none.
     pub line: u64,
     pub(crate) headings: Vec<String>,
 }
 
 impl<'a> Table<'a> {
-    /// A table whose text has only the rows, with commas.
-    pub(crate) const fn with_headings(text: &'a str, headings: Vec<String>) -> Self {
+    pub(crate) const fn empty(delimiter: u8, line: u64, headings: Vec<String>) -> Self {
         Self {
-            text,
-            delimiter: b',',
-            line: 0,
+            text: Cow::Borrowed(""),
+            delimiter,
+            line,
             headings,
         }
     }
 
-    /// Finds the header, and returns the index of each required column. Such a column can have several
-    /// names, of which the first that the header has counts.
+    /// Finds the header, which is the first row that has the required columns, and returns their indexes.
+    /// Such a column can have several names, of which the first that the header has counts.
     pub fn find<const N: usize>(
         text: &'a str,
         required: [&[&str]; N],
     ) -> Result<(Self, [usize; N]), LineError> {
+        let (table, columns) = Self::header(text, required)?;
+        if let Some(line) = oversized_row(text, table.delimiter) {
+            let limit = format::bytes(MAX_ROW_BYTES);
+            let remedy = "give each row a line of its own, and close every quotation mark";
+            return Err((line, format!("the row has more than {limit}; {remedy}")));
+        }
+        Ok((
+            Self {
+                text: text.into(),
+                ..table
+            },
+            columns,
+        ))
+    }
+
+    /// The same without the rows.
+    pub fn header<const N: usize>(
+        text: &str,
+        required: [&[&str]; N],
+    ) -> Result<(Self, [usize; N]), LineError> {
         let names = required.map(|names| names.join(" or "));
-        let noun = if N == 1 { "column" } else { "columns" };
-        let mut error = (
-            1,
-            format!(
-                "the file has no header with the {noun} {}",
-                names.join(" and ")
-            ),
-        );
+        let mut error = (1, "the file has no header".to_owned());
+        let start = &text[..text.floor_char_boundary(MAX_ROW_BYTES as usize)];
         for delimiter in delimiters(text) {
-            if let Some(line) = oversized_row(text, delimiter) {
-                let limit = format::bytes(MAX_ROW_BYTES);
-                let remedy = "give each row a line of its own, and close every quotation mark";
-                return Err((line, format!("the row has more than {limit}; {remedy}")));
-            }
-            for (line, row) in rows(text, delimiter).take(MAX_HEADER_ROW) {
+            for (line, row) in rows(start, delimiter).take(MAX_HEADER_ROW) {
                 let headings: Vec<_> = row
                     .iter()
                     .map(|cell| clean(cell.trim_start_matches('#')).to_owned())
@@ -62,27 +72,24 @@ impl<'a> Table<'a> {
                 } else if let Some(missing) = found.iter().position(Vec::is_empty) {
                     (line, format!("the header has no column {}", names[missing]))
                 } else if found.iter().any(|columns| columns.len() > 1) {
-                    (
-                        line,
-                        format!(
-                            "the header has {} twice; rename one column",
-                            names.join(" or ")
-                        ),
-                    )
+                    (line, format!("the header has {} twice", names.join(" or ")))
                 } else {
-                    return Ok((
-                        Self {
-                            text,
-                            delimiter,
-                            line,
-                            headings,
-                        },
-                        found.map(|columns| columns[0]),
-                    ));
+                    let table = Self::empty(delimiter, line, headings);
+                    return Ok((table, found.map(|columns| columns[0])));
                 };
             }
         }
-        Err(error)
+        let header = required.map(|names| names[0]).join(",");
+        Err((
+            error.0,
+            format!("{}; expected a header such as {header:?}", error.1),
+        ))
+    }
+
+    /// The rows above the header that are not comments.
+    pub(crate) fn title(&self) -> impl Iterator<Item = (u64, StringRecord)> {
+        let above = rows(&self.text, self.delimiter).take_while(|(line, _)| *line < self.line);
+        above.filter(|(_, row)| !is_comment(row))
     }
 
     /// The rows below the header, each with its line. A row that starts with `#` is a comment, unless
@@ -91,7 +98,7 @@ impl<'a> Table<'a> {
         &self,
         is_data: impl Fn(&StringRecord) -> bool,
     ) -> impl Iterator<Item = Result<(u64, StringRecord), LineError>> {
-        let below = rows(self.text, self.delimiter).filter(|(line, _)| *line > self.line);
+        let below = rows(&self.text, self.delimiter).filter(|(line, _)| *line > self.line);
         let mut rows = below
             .filter(move |(_, row)| !is_comment(row) || is_data(row))
             .peekable();
@@ -114,13 +121,11 @@ impl<'a> Table<'a> {
     }
 }
 
+/// Letter case does not matter, nor does what separates the words.
 pub(crate) fn columns_named(headings: &[String], names: &[&str]) -> Vec<usize> {
+    let plain = |name: &str| name.replace([' ', '-', '_'], "").to_ascii_lowercase();
     let columns = |name: &&str| -> Vec<_> {
-        let is_named = |at: &usize| {
-            headings[*at]
-                .replace([' ', '-'], "_")
-                .eq_ignore_ascii_case(name)
-        };
+        let is_named = |at: &usize| plain(&headings[*at]) == plain(name);
         (0..headings.len()).filter(is_named).collect()
     };
     names

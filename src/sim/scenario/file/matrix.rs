@@ -1,5 +1,6 @@
-//! Reads a CSV matrix of latencies, which has the regions in its header and in its first column.
+//! Reads a CSV matrix of latencies, which has the regions in its header and in its first or last column.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use csv::StringRecord;
@@ -43,13 +44,16 @@ fn find_header(text: &str) -> Option<(u8, u64, StringRecord)> {
     });
     candidates.min_by_key(|(delimiter, line, header)| {
         let below = table(text, *delimiter, *line).next();
-        let label = below.as_ref().and_then(|(_, row)| filled(row).next());
-        let is_named = |(_, label)| filled(header).any(|(_, name)| is_same_name(name, label));
-        (
-            !label.is_some_and(is_named) || is_latency(&header[0]),
-            *line,
-        )
+        let is_named = below.is_some_and(|(_, row)| label(header, &row).is_some());
+        (!is_named || is_latency(&header[0]), *line)
     })
+}
+
+/// The first or the last cell of a row, if it names a region of the header.
+fn label<'a>(header: &StringRecord, row: &'a StringRecord) -> Option<(usize, &'a str)> {
+    let last = filled(row).last().filter(|(_, cell)| !is_latency(cell));
+    let mut ends = filled(row).next().into_iter().chain(last);
+    ends.find(|(_, label)| filled(header).any(|(_, name)| is_same_name(name, label)))
 }
 
 /// Splits a cell into its number and the microseconds of its unit. Without one, that is milliseconds.
@@ -79,11 +83,13 @@ fn latency(cell: &str, mark: char) -> Result<Option<f64>, String> {
     }
 }
 
-/// The regions of a header, each with the index of its column in the rows below.
+/// The regions of a header, each with the index of its column in the rows below. A column
+/// that has only text, and no row of its name, has remarks.
 fn columns(
     header: &StringRecord,
     line: u64,
     label: (usize, &str),
+    body: &[(u64, StringRecord)],
 ) -> Result<Vec<(usize, String)>, Fault> {
     // R writes no cell above the names of the rows.
     let shift = usize::from(
@@ -92,7 +98,14 @@ fn columns(
             .is_some_and(|cell| is_same_name(clean(cell), label.1)),
     );
     let mut columns: Vec<(usize, String)> = Vec::new();
-    for (index, name) in filled(header).filter(|(index, _)| index + shift > label.0) {
+    let column = |index| body.iter().filter_map(move |(_, row)| row.get(index));
+    let is_region = |(index, name): &(usize, &str)| {
+        let cells = || column(index + shift).map(clean);
+        let has_row = || column(label.0).any(|row| is_same_name(clean(row), name));
+        index + shift != label.0
+            && (cells().any(is_latency) || cells().all(is_missing) || has_row())
+    };
+    for (index, name) in filled(header).take(2 * MAX_REGIONS).filter(is_region) {
         let fault = |message| Err(((line, index + 1), message));
         if columns.iter().any(|(_, other)| is_same_name(name, other)) {
             return fault(format!("the header has the region {} twice", shown(name)));
@@ -104,13 +117,14 @@ fn columns(
     Ok(columns)
 }
 
-/// Returns the regions in the order of the header. The latency of a pair is the mean of the directions
-/// that the matrix has, and a blank cell on the diagonal is 0.
+/// Returns the regions in the order of the header, starting beside the names of the rows. The latency of a
+/// pair is the mean of the directions that the matrix has, and a blank cell on the diagonal is 0.
 pub(super) fn parse(text: &str) -> Result<Vec<Region>, Fault> {
     let no_layout = |line| ((line, 1), LAYOUT.to_owned());
     let (delimiter, header_line, header) = find_header(text).ok_or(no_layout(1))?;
     let body = Vec::from_iter(table(text, delimiter, header_line).take(MAX_REGIONS + 1));
-    let label = body.first().and_then(|(_, row)| filled(row).next());
+    let (_, first) = body.first().ok_or(no_layout(header_line))?;
+    let label = label(&header, first).or(filled(first).next());
     let label = label.ok_or(no_layout(header_line))?;
     // Without names, the first row and the first column of a symmetric matrix would pass for them.
     if is_latency(header.get(label.0).unwrap_or_default()) {
@@ -119,18 +133,17 @@ pub(super) fn parse(text: &str) -> Result<Vec<Region>, Fault> {
             format!("the regions need names; {LAYOUT}"),
         ));
     }
-    let columns = columns(&header, header_line, label)?;
-    let values = |row| filled(row).filter(|(index, _)| *index != label.0);
+    let mut columns = columns(&header, header_line, label, &body)?;
+    columns.sort_by_key(|(index, _)| index.abs_diff(label.0));
+    let regions: HashMap<_, _> = columns.iter().map(|(index, _)| *index).zip(0..).collect();
+    let is_value = |(index, cell): &(usize, &str)| {
+        *index != label.0 && (regions.contains_key(index) || is_latency(cell))
+    };
+    let values = |row| filled(row).filter(is_value);
     let numbers = body.iter().flat_map(|(line, row)| {
         values(row).map(|(index, cell)| ((*line, index + 1), split_unit(cell).0.to_owned()))
     });
-    let mark = decimal_mark(numbers, delimiter).map_err(|(at, cell)| {
-        let remedy = "save the latencies without separators, and not with three decimals";
-        (
-            at,
-            format!("{cell} can have decimals or a thousands separator; {remedy}"),
-        )
-    })?;
+    let mark = decimal_mark(numbers, delimiter)?;
     let mut lines = vec![None; columns.len()];
     let mut given = vec![vec![None; columns.len()]; columns.len()];
     for (line, row) in &body {
@@ -150,8 +163,8 @@ pub(super) fn parse(text: &str) -> Result<Vec<Region>, Fault> {
         }
         for (index, cell) in values(row) {
             let at = (*line, index + 1);
-            let to = columns.binary_search_by_key(&index, |(index, _)| *index);
-            let to = to.map_err(|_| (at, "the header has no region above this cell".to_owned()))?;
+            let no_region = || (at, "the header has no region above this cell".to_owned());
+            let to: usize = *regions.get(&index).ok_or_else(no_region)?;
             given[from][to] = latency(cell, mark).map_err(|message| (at, message))?;
         }
     }
@@ -207,6 +220,8 @@ mod tests {
             ",north,South Pole\nnorth,10,80.5\nSouth Pole,0,0\n",
             "sep=;\n;north;South Pole\nnorth;10;80,5\nSouth Pole;80,5;0",
             "Latency, in ms\n\n\tnorth\tSouth Pole\n# measured\nsouth_pole\t80.5\t-\nNORTH\t10 ms\t\n",
+            "South Pole,north,region\n80.5,10,north\n0,80.5,South Pole\n",
+            "region,north,South Pole,Remarks\nnorth,10,80.5,checked\nSouth Pole,80.5,0,\n",
             "\"north\",\"South Pole\"\n\"north\",10,80\n\"South Pole\",81,0\n",
             ",,,\n,,north,South Pole,\n,north,0.01s,\"80.5\",\n,South Pole,,,\n",
         ] {

@@ -90,15 +90,7 @@ pub(super) fn build<'a>(
             && reader.is_flag(cursor.at("links"))
             && !reader.is_flag(cursor.at("nodes"));
         let labels = links
-            .map(|links| {
-                links.other_names(
-                    &names,
-                    count,
-                    is_default,
-                    is_outside,
-                    &mut reader.inputs.warnings,
-                )
-            })
+            .map(|links| links.other_names(&names, count, is_default, is_outside))
             .transpose()?;
         let count = count
             .filter(|_| !is_default)

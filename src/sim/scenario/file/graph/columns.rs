@@ -3,14 +3,18 @@
 use std::str::FromStr;
 
 use csv::StringRecord;
+use itertools::Itertools;
 use quarry_core::util::input::clean;
 
-use crate::model::spreadsheet::{decimal_mark, is_missing, number, shown};
+use crate::model::regions::is_built_in;
+use crate::model::spreadsheet::{decimal_mark, is_missing, number, shown, shown_header};
 use crate::model::table::{LineError, Table};
 use crate::model::values::{Bandwidth, Delay};
 
-/// The ignored columns that a warning lists.
-const MAX_LISTED: usize = 8;
+/// A column with one of these words in its heading only identifies or describes its row.
+const DESCRIPTIVE: [&str; 7] = ["ignore", "id", "index", "key", "label", "name", "unnamed"];
+/// The keys of `[[node]]` and `[[link]]` that have no column, and whose values are not numbers.
+const TABLE_KEYS: [&str; 4] = ["strategy", "peers", "linked", "up"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -21,8 +25,18 @@ pub(super) enum Kind {
 }
 
 impl Kind {
+    const fn usual_unit(self) -> &'static str {
+        match self {
+            Self::Delay => "ms",
+            Self::Bandwidth => "mbit",
+            Self::Share | Self::Text => "",
+        }
+    }
+
+    /// Whether a heading can end in this unit. In a summary of pings, `min` is the minimum.
     fn has_unit(self, unit: &str) -> bool {
         match self {
+            _ if unit.is_empty() || unit.eq_ignore_ascii_case("min") => false,
             Self::Delay => format!("1{unit}").parse::<Delay>().is_ok(),
             Self::Bandwidth => format!("1{unit}").parse::<Bandwidth>().is_ok(),
             Self::Share => unit == "%",
@@ -55,15 +69,10 @@ fn timedelta(cell: &str) -> Option<f64> {
     parts.zip([86_400.0, 3_600.0, 60.0, 1.0]).map(seconds).sum()
 }
 
-/// Whether the unit of a heading could also be a statistic, as in a summary of pings.
-const fn can_be_minimum(unit: &str) -> bool {
-    unit.eq_ignore_ascii_case("min")
-}
-
 impl Column {
     /// Finds a heading such as `latency`, `latency_ms` or `Latency (ms)`.
     fn find(table: &Table<'_>, name: &'static str, kind: Kind) -> Result<Self, LineError> {
-        let mut found: Vec<_> = table
+        let found: Vec<_> = table
             .headings
             .iter()
             .enumerate()
@@ -75,9 +84,6 @@ impl Column {
                     .then_some((index, unit))
             })
             .collect();
-        if found.iter().any(|(_, unit)| !can_be_minimum(unit)) {
-            found.retain(|(_, unit)| !can_be_minimum(unit));
-        }
         let (index, unit) = found.first().copied().unzip();
         if found.len() > 1 {
             return Err((
@@ -120,12 +126,12 @@ impl Column {
         let (name, Some(cell)) = (self.name, self.text(row)) else {
             return Ok(None);
         };
-        let usual = if self.kind == Kind::Delay {
-            "ms"
-        } else {
-            "mbit"
-        };
+        let usual = self.kind.usual_unit();
+        let is_plain =
+            self.decimal_mark == '.' && cell.bytes().all(|c| matches!(c, b'.' | b'0'..=b'9'));
         let text = match self.split(cell) {
+            // A shortcut for the plain cells of a large file.
+            (Some(_), unit) if is_plain && !unit.is_empty() => [cell, unit].concat(),
             (Some(value), "") if value > 0.0 => {
                 return Err(format!(
                     "the {name} {} has no unit; name the column with it, as in {name}_{usual}, or \
@@ -160,55 +166,91 @@ impl Column {
     }
 }
 
-/// Finds the wanted columns and their decimal mark. Warns of those that are neither wanted nor `required`.
-pub(super) fn find<const N: usize>(
+/// Whether a cell of an unknown column can be meant as a setting. Any other is a remark.
+fn is_setting(heading: &str, cell: &str, lacks_region: bool) -> bool {
+    let (digits, unit) = split_unit(cell);
+    let is_key = |key: &&str| key.eq_ignore_ascii_case(heading);
+    let is_number = || digits.replace(',', ".").parse::<f64>().is_ok() && !unit.contains(' ');
+    !digits.is_empty() && (is_number() || timedelta(cell).is_some())
+        || lacks_region && is_built_in(cell)
+        || TABLE_KEYS.iter().any(is_key) && !is_missing(cell)
+}
+
+/// The heading of an absent column that fits an unknown one, preferably by its unit.
+fn likely_heading(columns: &[Column], heading: &str, cell: &str) -> Option<String> {
+    let unit = heading.rsplit(['_', ' ']).next()?;
+    let unit = unit.trim_matches(['(', ')', '[', ']']);
+    let is_absent = |column: &&Column| !column.exists() && column.kind != Kind::Text;
+    let mut absent = columns.iter().filter(is_absent);
+    match absent.clone().find(|column| column.kind.has_unit(unit)) {
+        Some(column) => Some(format!("{}_{unit}", column.name)),
+        None if is_built_in(cell) => Some("region".to_owned()),
+        None if !cell.contains(|c: char| c.is_ascii_digit()) => None,
+        None => absent.next().map(|column| match column.kind {
+            Kind::Share => column.name.to_owned(),
+            kind => format!("{}_{}", column.name, kind.usual_unit()),
+        }),
+    }
+}
+
+/// Returns a check of a row, which rejects anything but remarks in the columns that are neither `known`
+/// nor `required`.
+pub(super) fn check_unknown(
     table: &Table<'_>,
     required: &[usize],
+    known: &[Column],
+) -> impl Fn(&StringRecord) -> Result<(), String> {
+    let is_unknown = |(index, heading): &(usize, &String)| {
+        let mut words = heading.split(|c: char| !c.is_alphanumeric());
+        !words.any(|word| DESCRIPTIVE.contains(&&*word.to_lowercase()))
+            && !required.contains(index)
+            && known.iter().all(|column| column.index != Some(*index))
+    };
+    // R and pandas write the names of the rows first, without a heading.
+    let headings = table.headings.iter().enumerate();
+    let named = headings.skip_while(|(_, heading)| heading.is_empty());
+    let unknown: Vec<_> = named.filter(is_unknown).collect();
+    let lacks_region = known.iter().any(|it| it.name == "region" && !it.exists());
+    move |row| {
+        for &(index, heading) in &unknown {
+            let cell = clean(row.get(index).unwrap_or_default());
+            if is_setting(heading, cell, lacks_region) {
+                let names = likely_heading(known, heading, cell).into_iter();
+                let mut headers = names.chain([format!("ignore_{heading}")]).map(|name| {
+                    let mut headings = table.headings.clone();
+                    headings[index] = name;
+                    shown_header(&headings, table.delimiter)
+                });
+                let (heading, cell, headers) = (shown(heading), shown(cell), headers.join(" or "));
+                let problem =
+                    format!("{cell} in the unknown column {heading} would have no effect");
+                return Err(format!("{problem}; name the columns {headers}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Finds the wanted columns and their decimal mark.
+pub(super) fn find<const N: usize>(
+    table: &Table<'_>,
     wanted: [(&'static str, Kind); N],
-    warnings: &mut Vec<String>,
 ) -> Result<[Column; N], LineError> {
     let found = wanted
         .into_iter()
         .map(|(name, kind)| Column::find(table, name, kind));
     let mut columns = found.collect::<Result<Vec<_>, _>>()?;
-    let numeric = || columns.iter().filter(|column| column.kind != Kind::Text);
-    let numbers = table.body(|_| false).flatten().flat_map(|(line, row)| {
+    let is_numeric = |column: &&Column| column.kind != Kind::Text && column.exists();
+    let numeric = || columns.iter().filter(is_numeric);
+    let rows = table.body(|_| false).flatten();
+    let rows = rows.take_while(|_| numeric().next().is_some());
+    let numbers = rows.flat_map(|(line, row)| {
         numeric()
             .filter_map(move |column| Some((line, split_unit(column.text(&row)?).0.to_owned())))
     });
-    let mark = decimal_mark(numbers, table.delimiter).map_err(|(line, cell)| {
-        let remedy = "save the numbers without separators, and not with three decimals";
-        (
-            line,
-            format!("{cell} can have decimals or a thousands separator; {remedy}"),
-        )
-    })?;
-    let is_used = |index| {
-        required.contains(&index) || columns.iter().any(|column| column.index == Some(index))
-    };
-    let others = table
-        .headings
-        .iter()
-        .enumerate()
-        .filter(|(index, heading)| !is_used(*index) && !heading.is_empty());
-    let ignored: Vec<_> = others
-        .take(MAX_LISTED)
-        .map(|(_, heading)| shown(heading))
-        .collect();
-    if !ignored.is_empty() {
-        warnings.push(format!(
-            "has unknown columns, which had no effect: {}",
-            ignored.join(", ")
-        ));
-    }
-    for Column { name, .. } in columns.iter().filter(|column| can_be_minimum(&column.unit)) {
-        warnings.push(format!(
-            "has the column {name}_min, whose numbers were read as minutes; if they are minimums \
-             in milliseconds, name it {name}_ms"
-        ));
-    }
+    let decimal_mark = decimal_mark(numbers, table.delimiter)?;
     Ok(std::array::from_fn(|_| Column {
-        decimal_mark: mark,
+        decimal_mark,
         ..columns.remove(0)
     }))
 }

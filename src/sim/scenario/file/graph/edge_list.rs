@@ -1,32 +1,65 @@
-//! Converts an edge list without a known CSV header to a table: the formats of SNAP, KONECT, Matrix Market,
-//! R, igraph and NetworkX.
+//! Finds the table in a file of links: below a header, or as a plain edge list, such as those of SNAP and
+//! NetworkX.
 
-use std::collections::HashSet;
+use std::iter;
 
-use itertools::Itertools;
+use itertools::{Itertools, iproduct};
 use quarry_core::util::format;
 use quarry_core::util::input::clean;
 
-use crate::model::limits::{MAX_SIMULATED_LINKS, MAX_SIMULATED_NODES};
-use crate::model::spreadsheet::{MAX_ROW_BYTES, is_error, is_missing, shown};
+use crate::model::limits::MAX_SIMULATED_LINKS;
+use crate::model::spreadsheet::{MAX_HEADER_ROW, MAX_ROW_BYTES, is_error, shown_header};
 use crate::model::table::{LineError, Table, columns_named};
 
 /// The headings of a link's two nodes. Beside `from` and `to`, a `source` is that of the data.
-pub(super) const ENDS: [[&[&str]; 2]; 3] = [
+const ENDS: [[&[&str]; 2]; 5] = [
     [&["source"], &["target"]],
     [&["from"], &["to"]],
     [&["src", "source"], &["dst", "dest", "destination"]],
+    [&["fromnodeid", "peer"], &["tonodeid", "neighbor"]],
+    [
+        &["node1", "node1pub", "node1id", "peer1", "id1"],
+        &["node2", "node2pub", "node2id", "peer2", "id2"],
+    ],
 ];
 /// Maximum number of columns, including NetworkX's attributes.
 const MAX_COLUMNS: usize = 64;
-/// The headings of columns that cannot have nodes start with one of these.
-const QUANTITIES: [&str; 4] = ["latency", "jitter", "bandwidth", "weight"];
-const LAYOUT: &str = "expected one link per line, such as `alice bob`, or a CSV header with the \
-    columns source and target";
+const LAYOUT: &str = "expected one link per line, such as `alice bob`";
+
+/// Returns the table, and the columns of the two nodes.
+pub(super) fn table(text: &str) -> Result<(Table<'_>, [usize; 2]), LineError> {
+    let has_header = |names: &[&[&str]; 2]| {
+        Table::header(text, *names).is_ok_and(|(table, ends)| !is_link(text, &table, ends))
+    };
+    // SNAP has its header in a comment, whose delimiter need not be that of the rows.
+    let is_pair = |(_, row)| matches!(cells(row, b' ')[..], [a, b] if is_number(a) && is_number(b));
+    if let Some(names) = ENDS.into_iter().find(has_header)
+        && !data_lines(text).next().is_some_and(is_pair)
+    {
+        return Table::find(text, names);
+    }
+    if let Some((line, _)) = lines(text).find(|(_, row)| row.len() as u64 > MAX_ROW_BYTES) {
+        let limit = format::bytes(MAX_ROW_BYTES);
+        return Err((line, format!("the row has more than {limit}")));
+    }
+    let (table, ends) = match spaced_header(text) {
+        Some(found) => found,
+        None => (without_header(text)?, [0, 1]),
+    };
+    Ok((with_rows(table, text)?, ends))
+}
+
+/// Whether a header such as `node1,node2` is a link between nodes of those names.
+fn is_link(text: &str, table: &Table<'_>, ends: [usize; 2]) -> bool {
+    let names = ends.map(|end| &*table.headings[end]);
+    let others = lines(text).filter(|(line, row)| *line != table.line && !is_comment(row));
+    let mut words = others.flat_map(|(_, row)| row.split([',', ';', '\t', '|', ' ', '"']));
+    names[0].contains('1') && words.any(|word| names.contains(&word))
+}
 
 /// Splits a line outside quotation marks and brackets. A space stands for any run of white space.
-fn cells(line: &str, delimiter: char) -> Vec<&str> {
-    let (mut depth, mut is_quoted) = (0_usize, false);
+fn cells(line: &str, delimiter: u8) -> Vec<&str> {
+    let (mut depth, mut is_quoted, delimiter) = (0_usize, false, char::from(delimiter));
     let parts = line.split(|c: char| {
         match c {
             '"' => is_quoted = !is_quoted,
@@ -37,336 +70,170 @@ fn cells(line: &str, delimiter: char) -> Vec<&str> {
         (c == delimiter || delimiter == ' ' && c.is_whitespace()) && depth == 0 && !is_quoted
     });
     let parts = parts.filter(|cell| delimiter != ' ' || !cell.is_empty());
-    parts
-        .take_while(|cell| *cell != "#")
-        .take(MAX_COLUMNS + 1)
-        .map(clean)
-        .collect()
+    let parts = parts.take_while(|cell| *cell != "#").take(MAX_COLUMNS + 1);
+    let mut cells: Vec<_> = parts.map(clean).collect();
+    while cells.pop_if(|cell| cell.is_empty()).is_some() {}
+    cells
 }
 
 fn is_number(cell: &str) -> bool {
     cell.parse::<f64>().is_ok()
 }
 
-fn delimiter_of(line: &str) -> char {
-    // Lists of numbers mix tabs and spaces, and a weight can have a decimal comma.
-    let has_numbers = line.split_whitespace().take(2).all(is_number);
-    let splits = |delimiter: &char| !has_numbers && cells(line, *delimiter).len() > 1;
-    "\t;,|".chars().find(splits).unwrap_or(' ')
+/// The lines that are not blank, with their numbers.
+fn lines(text: &str) -> impl Iterator<Item = (u64, &str)> {
+    let is_filled = |c: char| !c.is_whitespace() && !",;|".contains(c);
+    iter::zip(1.., text.lines()).filter(move |(_, row)| row.contains(is_filled))
 }
 
-/// The lines that are neither blank nor comments, with their numbers.
-fn data_lines(text: &str) -> impl Iterator<Item = (u64, &str)> + Clone {
-    let is_data = |line: &str| {
-        let content = line.trim_matches(|c: char| c.is_whitespace() || ",;|".contains(c));
-        let first = content.split([',', ';', '\t']).next().unwrap_or_default();
-        let is_comment =
-            content.starts_with(['#', '%']) && !(is_error(first) && first.contains(['/', '!']));
-        !content.is_empty() && !is_comment && !content.starts_with("sep=")
-    };
-    let has_size_line = text.trim_start_matches('%').starts_with("MatrixMarket");
-    let lines = (1..)
-        .zip(text.lines())
-        .filter(move |(_, line)| is_data(line));
+fn is_comment(row: &str) -> bool {
+    let first = row.split([',', ';', '\t']).next().unwrap_or_default();
+    row.trim_start().starts_with(['#', '%']) && !(is_error(first) && first.contains(['/', '!']))
+}
+
+/// The same without the comments, and without the size of a Matrix Market file.
+fn data_lines(text: &str) -> impl Iterator<Item = (u64, &str)> {
+    let has_size = text.trim_start_matches('%').starts_with("MatrixMarket");
+    let rows = lines(text).filter(|(_, row)| !is_comment(row) && !row.starts_with("sep="));
     // These are enough for the error about too many rows.
-    lines
-        .skip(has_size_line.into())
-        .take(MAX_SIMULATED_LINKS + 2)
+    let most = MAX_HEADER_ROW + MAX_SIMULATED_LINKS + 1;
+    rows.skip(has_size.into()).take(most)
 }
 
-/// The different labels in a column.
-fn labels<'a>(rows: &[Vec<&'a str>], column: usize) -> HashSet<&'a str> {
-    let cells = rows.iter().filter_map(|row| row.get(column).copied());
-    cells.filter(|cell| !is_missing(cell)).collect()
-}
-
-fn is_id(heading: &str) -> bool {
-    heading.eq_ignore_ascii_case("id")
-}
-
-/// The fraction of two columns' labels that are in both. It tends to be high for the ends of links.
-fn overlap<'a>(a: &HashSet<&'a str>, b: &HashSet<&'a str>) -> f64 {
-    let shared = a.intersection(b).count();
-    shared as f64 / (a.len() + b.len() - shared).max(1) as f64
-}
-
-/// Finds the columns of the nodes, and says whether their headings leave no doubt.
-fn find_ends<'a>(
-    headings: &[String],
-    rows: &(impl Iterator<Item = Vec<&'a str>> + Clone),
-) -> Option<([usize; 2], bool)> {
-    for ends in ENDS {
-        if let [Ok(source), Ok(target)] =
-            ends.map(|names| columns_named(headings, names).into_iter().exactly_one())
-        {
-            return Some(([source, target], true));
+/// Finds a header whose headings are separated by spaces. Unlike a title, it has the nodes' side by side.
+fn spaced_header(text: &str) -> Option<(Table<'_>, [usize; 2])> {
+    lines(text).take(MAX_HEADER_ROW).find_map(|(line, row)| {
+        let headings = cells(row.trim_start_matches(['#', '%']), b' ');
+        let mut headings: Vec<_> = headings.into_iter().map(str::to_owned).collect();
+        let (_, below) = data_lines(text).find(|(other, _)| *other > line)?;
+        let width = cells(below, b' ').len();
+        // R writes no heading above the names of the rows.
+        if below.starts_with('"') && !below.ends_with('}') && width == headings.len() + 1 {
+            headings.insert(0, String::new());
         }
-    }
-    let filled: Vec<_> = headings
-        .iter()
-        .positions(|heading| !heading.is_empty())
-        .collect();
-    let first = *filled.first_chunk()?;
-    let is_pair = |[a, b]: &[usize; 2]| {
-        headings[*a].contains('1') && headings[*a].replace('1', "2") == headings[*b]
-    };
-    // Such as `node1_pub` and `node2_pub`.
-    let pairs: Vec<_> = filled
-        .iter()
-        .copied()
-        .array_combinations()
-        .filter(is_pair)
-        .collect();
-    let shares_labels = |ends: &[usize; 2]| {
-        let [sources, targets] = ends.map(|end| {
-            rows.clone()
-                .filter_map(|row| row.get(end).copied())
-                .collect::<HashSet<_>>()
-        });
-        !sources.is_disjoint(&targets)
-    };
-    match pairs[..] {
-        // Such as `peer,neighbor,fee1,fee2`.
-        [[a, _]]
-            if a > first[1]
-                && !headings[a].to_lowercase().contains("node")
-                && !is_id(&headings[first[0]])
-                && shares_labels(&first) =>
-        {
-            None
-        }
-        [only] => Some((only, true)),
-        _ if filled.len() == 2 => Some((first, false)),
-        _ => Some((pairs.into_iter().chain([first]).find(shares_labels)?, false)),
-    }
+        let ends = ENDS.into_iter().find_map(|names| {
+            let [a, b] = names.map(|names| columns_named(&headings, names).first().copied());
+            Some([a?, b?]).filter(|[a, b]| a.abs_diff(*b) == 1)
+        })?;
+        let fits = !is_comment(row) || width == headings.len();
+        let table = Table::empty(b' ', line, headings);
+        (fits && !is_link(text, &table, ends)).then_some((table, ends))
+    })
 }
 
-pub(super) struct EdgeList {
-    /// The rows as CSV, each on the line that it has in the file.
-    text: String,
-    lines: u64,
-    headings: Vec<String>,
-    ends: [usize; 2],
+fn delimiter_of(row: &str) -> u8 {
+    // Lists of numbers mix tabs and spaces, and a weight can have a decimal comma.
+    let has_numbers = row.split_whitespace().take(2).all(is_number);
+    let splits = |delimiter: &u8| !has_numbers && cells(row, *delimiter).len() > 1;
+    (*b"\t;,|").into_iter().find(splits).unwrap_or(b' ')
 }
 
-impl EdgeList {
-    pub(super) fn parse(text: &str, warnings: &mut Vec<String>) -> Result<Self, LineError> {
-        if let Some(index) = text
-            .lines()
-            .position(|line| line.len() as u64 > MAX_ROW_BYTES)
-        {
-            let limit = format::bytes(MAX_ROW_BYTES);
-            return Err((
-                index as u64 + 1,
-                format!("the row has more than {limit}; {LAYOUT}"),
-            ));
+/// The headings of a row's cells, with `third` after those of the nodes.
+fn headings(row: &str, delimiter: u8, third: &str) -> Vec<String> {
+    let cells = cells(row, delimiter);
+    let width = cells.iter().filter(|cell| !cell.starts_with('{')).count();
+    let all = ["source", "target", third].into_iter().map(str::to_owned);
+    let all = all.chain(iter::repeat("ignore".to_owned()));
+    all.take(width.max(2)).collect()
+}
+
+/// Whether a cell such as `a b 0` in `a b 0,5` can be several.
+fn is_splittable(cell: &str) -> bool {
+    cell.rsplit_once(' ').is_some_and(|(_, end)| is_number(end))
+}
+
+/// Says why the first row of a file without a header may not be a link.
+fn doubt(text: &str, first: &[&str], delimiter: u8) -> Option<&'static str> {
+    let cells = |(_, row)| cells(row, delimiter);
+    let others = || data_lines(text).skip(1).map(cells);
+    let is_label = |cell: &str| first.iter().any(|label| label.eq_ignore_ascii_case(cell));
+    // The third column is a weight in KONECT and Matrix Market, and CAIDA's relationship is -1 or 0.
+    let is_caida = |row: Vec<_>| delimiter == b'|' && matches!(row[..], [_, _, "-1" | "0", ..]);
+    let is_defined = || text.starts_with('%') || others().all(is_caida) && is_caida(first.to_vec());
+    Some(match first {
+        [_, _, .., last] if last.starts_with('{') => return None,
+        [] | [_] => "the row is not a link between two nodes",
+        [a, b, ..] if delimiter != b' ' && (is_splittable(a) || is_splittable(b)) => {
+            "a space in the row can separate two cells"
         }
-        let lines = data_lines(text);
-        let (first_line, first) = lines
-            .clone()
-            .next()
-            .ok_or((1, format!("there are no rows; {LAYOUT}")))?;
-        let delimiter = delimiter_of(first);
-        let rows = lines
-            .clone()
-            .map(|(line, text)| (line, cells(text, delimiter)));
-        let (first, later) = (
-            cells(first, delimiter),
-            rows.clone().skip(1).map(|(_, row)| row),
-        );
-        let Some((start, _)) = first.iter().positions(|cell| !cell.is_empty()).next_tuple() else {
-            return Err((first_line, LAYOUT.to_owned()));
-        };
+        [a, b, _, ..] if !(is_number(a) && is_number(b) && is_defined()) => {
+            "the row has more than two cells, and no known header says what they are"
+        }
+        ["0", "1"] if delimiter != b' ' => "the row can be a link, or the header of pandas",
+        [a, b, ..] if is_number(a) && is_number(b) || others().next().is_none() => return None,
         // As a link, a row whose labels occur nowhere else would be disconnected from the others.
-        let is_label = |cell: &&str| is_number(cell) || later.clone().any(|row| row.contains(cell));
-        let is_header =
-            start > 0 || later.clone().next().is_some() && !first[..2].iter().any(is_label);
-        let mut list = Self {
-            text: String::new(),
-            lines: 1,
-            headings: Vec::new(),
-            ends: [0, 1],
-        };
-        let mut is_certain = false;
-        if is_header {
-            // R writes no heading above the names of the rows.
-            let is_named = |(_, text): (u64, &str)| {
-                text.starts_with('"') && cells(text, delimiter).len() > first.len()
-            };
-            let shift = usize::from(lines.clone().nth(1).is_some_and(is_named));
-            list.headings.resize(shift, String::new());
-            list.headings.extend(first.iter().map(ToString::to_string));
-            (list.ends, is_certain) = find_ends(&list.headings, &later).ok_or_else(|| {
-                let remedy = "name one of them source, and one target";
-                (
-                    first_line,
-                    format!("the header does not say which columns have the nodes; {remedy}"),
-                )
-            })?;
-            if !is_certain {
-                let [a, b] = list.ends.map(|end| shown(&list.headings[end]));
-                warnings.push(format!(
-                    "has no columns source and target, so {a} and {b} on line {first_line} were \
-                     read as their headings"
-                ));
-            }
-        }
-        if !is_certain && let Some(reading) = list.other_reading(text, delimiter) {
-            let remedy = "give the file a header that names the nodes' columns source and target";
-            return Err((first_line, format!("{reading}; {remedy}")));
-        }
-        // pandas numbers the rows and the columns that have no names.
-        if !is_header && delimiter == ',' && later.clone().nth(1).is_some() {
-            if first.len() > 2
-                && (0_usize..).zip(rows.clone()).all(|(index, (_, row))| {
-                    row.first().is_some_and(|cell| cell.parse() == Ok(index))
-                })
-            {
-                warnings.push(
-                    "has the row numbers in its first column, which was read as nodes; add a \
-                     header"
-                        .to_owned(),
-                );
-            } else if first[..2] == ["0", "1"] && !later.clone().any(|row| row.contains(&"0")) {
-                warnings.push(
-                    "starts with 0,1, which was read as a link; a header must be source,target"
-                        .to_owned(),
-                );
-            }
-        }
-        let mut width = is_header.then_some(list.headings.len());
-        for (line, mut row) in rows.skip(is_header.into()) {
-            let attributes = row.pop_if(|cell| !is_header && cell.starts_with('{'));
-            if attributes.is_some() && row.len() != 2 {
-                return Err((
-                    line,
-                    "expected two nodes before the attributes; if a label has a space, use tabs"
-                        .to_owned(),
-                ));
-            }
-            // This also rejects adjacency lists, GML and Pajek files, which would give wrong links.
-            let expected = *width.get_or_insert(row.len());
-            if row.len() != expected {
-                return Err((
-                    line,
-                    format!(
-                        "the row has {}, and line {first_line} has {expected}; {LAYOUT}",
-                        format::count(row.len(), "cell")
-                    ),
-                ));
-            }
-            list.push(line, row, attributes.unwrap_or_default())?;
-        }
-        Ok(list)
-    }
+        _ if others().flatten().any(is_label) && !others().flatten().all(is_number) => return None,
+        _ => "the row can be a link, a title or a header",
+    })
+}
 
-    /// Describes a delimiter, a header or columns that fit the content as well as the guessed ones.
-    fn other_reading(&self, text: &str, delimiter: char) -> Option<String> {
-        let split = |delimiter: char| {
-            let lines = data_lines(text).take(MAX_SIMULATED_NODES);
-            lines.map(|(_, line)| cells(line, delimiter)).collect_vec()
+/// Returns the columns of a file without a header, or else the headers that would settle its meaning.
+fn without_header(text: &str) -> Result<Table<'_>, LineError> {
+    let mut rows = data_lines(text).take(MAX_HEADER_ROW);
+    let (line, row) = rows
+        .next()
+        .ok_or((1, format!("there are no rows; {LAYOUT}")))?;
+    let delimiter = delimiter_of(row);
+    let first = cells(row, delimiter);
+    let Some(doubt) = doubt(text, &first, delimiter) else {
+        let third = if text.starts_with('%') {
+            "weight"
+        } else {
+            "ignore"
         };
-        let all = split(delimiter);
-        let (header, rows) = all.split_at(usize::from(!self.headings.is_empty()));
-        if self.ends == [0, 1] {
-            let fit = |rows: &[Vec<&str>]| overlap(&labels(rows, 0), &labels(rows, 1));
-            let (_, first) = data_lines(text).next()?;
-            for other in "\t;,| ".chars() {
-                if other != delimiter
-                    && cells(first, other).len() > 1
-                    && fit(&split(other)) > fit(&all)
-                {
-                    return Some(format!("the delimiter can be {delimiter:?} or {other:?}"));
-                }
-            }
-            for heading in header.iter().flatten().take(2) {
-                let mut nodes = rows.iter().flat_map(|row| row.iter().take(2));
-                if nodes.any(|node| node.eq_ignore_ascii_case(heading)) {
-                    return Some(format!("{} can be a heading or a node", shown(heading)));
-                }
-            }
-        }
-        let width = self.headings.len().max(all[0].len());
-        let columns = (0..width).map(|column| labels(rows, column)).collect_vec();
-        let fit = |[a, b]: [usize; 2]| overlap(&columns[a], &columns[b]);
-        let can_have_nodes = |column: usize| {
-            self.headings.get(column).is_none_or(|heading| {
-                let heading = heading.to_lowercase();
-                !heading.is_empty() && !QUANTITIES.into_iter().any(|name| heading.starts_with(name))
-            })
-        };
-        // In a list of children and parents, only the root is no child. The formats with white space
-        // and no header all start with the nodes.
-        let [ids, second] = self.ends;
-        let is_tree = columns[second].difference(&columns[ids]).count() == 1
-            && !(width > 3 && self.headings.get(ids).is_some_and(|it| is_id(it)));
-        let numbers = columns[ids].iter().filter(|cell| is_number(cell));
-        if numbers.count() < rows.len() || is_tree || header.is_empty() && delimiter == ' ' {
-            return None;
-        }
-        let least = fit(self.ends).max(f64::MIN_POSITIVE);
-        let others = (0..width)
-            .filter(|column| {
-                *column != ids && columns[*column].len() > 1 && can_have_nodes(*column)
-            })
-            .collect_vec();
-        let [a, b] = others
-            .into_iter()
-            .array_combinations()
-            .find(|&[a, b]: &[usize; 2]| {
-                fit([a, b]) >= least && rows.iter().all(|row| row.get(a) != row.get(b))
-            })?;
-        Some(format!(
-            "column {} can have row numbers, and columns {} and {} the nodes",
-            ids + 1,
-            a + 1,
-            b + 1
-        ))
-    }
+        return Ok(Table::empty(delimiter, 0, headings(row, delimiter, third)));
+    };
+    let sample = rows.last().map_or(row, |(_, row)| row);
+    let space = first.into_iter().any(is_splittable).then_some(b' ');
+    let delimiters = iter::once(delimiter_of(sample)).chain(space);
+    let headers = iproduct!(delimiters, ["latency_ms", "ignore"])
+        .map(|(delimiter, third)| shown_header(&headings(sample, delimiter, third), delimiter));
+    let headers = headers.dedup().join(" or ");
+    Err((
+        line,
+        format!("{doubt}; give the links a header such as {headers}"),
+    ))
+}
 
-    /// Adds a row. Each of its `attributes`, such as `{'latency_ms': 12}`, is a further column.
-    fn push<'a>(
-        &mut self,
-        line: u64,
-        mut row: Vec<&'a str>,
-        attributes: &'a str,
-    ) -> Result<(), LineError> {
-        let unnamed = self.headings.len() + 1..=row.len();
-        self.headings
-            .extend(unnamed.map(|number| format!("column {number}")));
-        let pairs = cells(attributes.trim_matches(['{', '}']), ',');
-        for (key, value) in pairs.into_iter().filter_map(|pair| pair.split_once(':')) {
-            let [key, value] = [key, value].map(|text| text.trim_matches([' ', '\'', '"']));
-            let known = self.headings.iter().position(|heading| heading == key);
-            let index = known.unwrap_or(self.headings.len());
-            self.headings
-                .extend(known.is_none().then(|| key.to_owned()));
-            row.resize(row.len().max(index + 1), "");
-            // NumPy writes a number as `np.float64(12.5)`.
-            row[index] = value
-                .strip_prefix("np.")
-                .and_then(|call| call.split(['(', ')']).nth(1))
-                .unwrap_or(value);
-        }
-        if self.headings.len() > MAX_COLUMNS {
+/// Gives a table its rows as CSV, each on the line that it has in the file. Each of NetworkX's attributes,
+/// such as `{'latency_ms': 12}`, is a further column.
+fn with_rows<'a>(mut table: Table<'a>, text: &str) -> Result<Table<'a>, LineError> {
+    let (width, mut last_line, mut csv) = (table.headings.len(), 1, String::new());
+    for (line, row) in data_lines(text) {
+        let mut row = cells(row, table.delimiter);
+        let attributes = row.pop_if(|cell| cell.starts_with('{')).unwrap_or_default();
+        if !attributes.is_empty() && row.len() > 2 {
             return Err((
                 line,
-                format!("there are more than {MAX_COLUMNS} columns; {LAYOUT}"),
+                "a label has a space; use tabs between cells".to_owned(),
             ));
+        } else if line > table.line && row.len() != width {
+            // This also rejects adjacency lists, GML and Pajek files, which would give wrong links.
+            let count = format::count(row.len(), "cell");
+            return Err((line, format!("the row has {count}, not {width}; {LAYOUT}")));
         }
-        self.text.extend((self.lines..line).map(|_| '\n'));
-        self.lines = line;
+        let pairs = cells(attributes.trim_matches(['{', '}']), b',');
+        for (key, value) in pairs.into_iter().filter_map(|pair| pair.split_once(':')) {
+            let [key, value] = [key, value].map(|text| text.trim_matches([' ', '\'', '"']));
+            let headings = &mut table.headings;
+            let known = headings.iter().position(|heading| heading == key);
+            let index = known.unwrap_or(headings.len());
+            headings.extend(known.is_none().then(|| key.to_owned()));
+            row.resize(row.len().max(index + 1), "");
+            // NumPy writes a number as `np.float64(12.5)`.
+            let call = value.split(['(', ')']).nth(1);
+            row[index] = call.filter(|_| value.starts_with("np.")).unwrap_or(value);
+        }
+        if table.headings.len() > MAX_COLUMNS {
+            return Err((line, format!("there are more than {MAX_COLUMNS} columns")));
+        }
+        csv.extend((last_line..line).map(|_| '\n'));
+        last_line = line;
         for cell in row {
-            self.text.extend(["\"", &cell.replace('"', "\"\""), "\","]);
+            csv.extend(["\"", &cell.replace('"', "\"\""), "\""]);
+            csv.push(table.delimiter.into());
         }
-        Ok(())
     }
-
-    /// The table, and the columns of the two nodes.
-    pub(super) fn table(&self) -> (Table<'_>, [usize; 2]) {
-        (
-            Table::with_headings(&self.text, self.headings.clone()),
-            self.ends,
-        )
-    }
+    table.text = csv.into();
+    Ok(table)
 }

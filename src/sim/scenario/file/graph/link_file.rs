@@ -1,6 +1,6 @@
 //! Finds the node that each label in a file of links stands for.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use quarry_core::util::format;
 
@@ -9,6 +9,7 @@ use super::rows::{Label, LinkList, parse_links};
 use crate::model::config::BackendKind;
 use crate::model::limits::check_shape;
 use crate::model::names::{NodeNames, default_name};
+use crate::model::spreadsheet::whole;
 use crate::model::topology::{Edge, edge};
 use crate::model::values::{LinkSettings, LinkShape};
 use crate::scenario::file::cursor::{Cursor, Parsed};
@@ -40,7 +41,6 @@ impl<'a> LinkFile<'a> {
         count: Option<usize>,
         is_default: bool,
         is_outside: impl Fn(usize) -> bool,
-        warnings: &mut Vec<String>,
     ) -> Parsed<Vec<String>> {
         let labels = &self.list.labels;
         let is_new = |label: &Label| described.named(&label.name).is_none();
@@ -49,6 +49,11 @@ impl<'a> LinkFile<'a> {
             is_new(&labels[*index]) && seen.insert(labels[*index].name.to_ascii_lowercase())
         };
         let new: Vec<_> = (0..labels.len()).filter(is_first).collect();
+        let mut doubtful = labels.iter().filter(|label| label.may_be_missing);
+        if let Some(Label { name, line, .. }) = doubtful.find(|label| is_new(label)) {
+            let message = format!("{name} can be a missing value; write '{name} for a node");
+            return Err(self.origin.error(*line, message));
+        }
         let needed = described.len() + new.len();
         let count = count.filter(|count| !is_default || *count == needed);
         let lowest = labels.iter().filter_map(|label| label.number).min();
@@ -64,13 +69,15 @@ impl<'a> LinkFile<'a> {
         {
             let first = lowest.min(1);
             self.numbers = Numbers::Positions { first };
-            if lowest == first && (1..count).contains(&described.len()) {
-                warnings.push(format!(
-                    "the file of links has no node {}, so its numbers were read as positions, and \
-                     that node took the place of {first}; to choose a place, give the [[node]] \
-                     table a name such as n{first}",
-                    described[0]
-                ));
+            // A table that is named after a label must not take the place of another label.
+            for (place, name) in (first..).zip(described.iter()) {
+                let number = name.strip_prefix('n').and_then(whole);
+                if number.is_some_and(|number| number != place) {
+                    return Err(self.origin.cursor.invalid(format!(
+                        "the file has no node {name}, which would take the place of {place}; give \
+                         the [[node]] table the name of a node of the file, such as n{place}"
+                    )));
+                }
             }
             return Ok((described.len()..count)
                 .map(|index| format!("n{}", first + index))
@@ -151,6 +158,15 @@ impl<'a> LinkFile<'a> {
         })
     }
 
+    /// Rejects weights, which have no effect, if they can be meant as the latencies that a scenario lacks.
+    pub(crate) fn check_weights(&self, has_latency: bool) -> Parsed<()> {
+        const MESSAGE: &str = "the links have weights, which have no effect, and no latency; name \
+            the columns \"source,target,latency_ms\", or set `latency` in [network]";
+        let mut latencies = self.list.rows.iter().filter_map(|row| row.settings.latency);
+        let line = (self.list.weighted).filter(|_| !has_latency && latencies.next().is_none());
+        line.map_or(Ok(()), |line| Err(self.origin.error(line, MESSAGE)))
+    }
+
     /// Returns each link once, in order. `check` rejects a node that cannot have links.
     pub(crate) fn links(
         self,
@@ -174,12 +190,6 @@ impl<'a> LinkFile<'a> {
         if self.list.labels.iter().any(|label| label.number.is_some()) {
             inputs.numbers = self.numbers;
         }
-        let mut spellings = HashMap::new();
-        inputs.warnings.extend(self.list.labels.iter().zip(&nodes).find_map(|(label, node)| {
-let other = spellings.insert(node, label).filter(|other| other.shown() != label.shown())?;
-Some(format!("the file of links has {} and {}, which were read as one node; rename one if they \
-                 differ", other.shown(), label.shown()))
-}));
         let mut order = Vec::with_capacity(rows.len());
         for (index, row) in rows.iter().enumerate() {
             let [a, b] = row.ends.map(|label| nodes[label as usize]);
@@ -189,7 +199,6 @@ Some(format!("the file of links has {} and {}, which were read as one node; rena
         }
         order.sort_unstable();
         let mut links = Vec::with_capacity(order.len());
-        let mut parallel = Vec::new();
         for same in order.chunk_by(|a, b| a.0 == b.0) {
             let (edge, first) = (same[0].0, &rows[same[0].1]);
             let mut others = same[1..].iter().map(|(_, index)| &rows[*index]);
@@ -204,23 +213,8 @@ Some(format!("the file of links has {} and {}, which were read as one node; rena
                     ),
                 ));
             }
-            // One row for each direction is the usual way to write one link.
-            if same.len() > 2
-                || same
-                    .get(1)
-                    .is_some_and(|(_, index)| rows[*index].ends == first.ends)
-            {
-                parallel.push(first.line);
-            }
             links.push((edge, first.settings));
         }
-        inputs.warnings.extend(parallel.iter().min().map(|line| {
-            format!(
-                "the file of links has parallel links between {} of nodes, first on line {line}; \
-                 each pair got one link",
-                format::count(parallel.len(), "pair")
-            )
-        }));
         Ok(links)
     }
 }

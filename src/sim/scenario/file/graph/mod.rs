@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `origin` | reads a file, and gives each error its path and line |
 //! | `rows`, `columns` | parse the two files, and their quantities |
-//! | `edge_list` | converts other formats of links to a table |
+//! | `edge_list` | finds the table in a file of links, with or without a header |
 //! | `node_file`, `link_file` | join each file with the nodes that the scenario describes |
 
 mod columns;

@@ -16,24 +16,16 @@ pub(super) struct Origin<'a> {
 }
 
 impl<'a> Origin<'a> {
-    /// Reads a file. `parse` returns its content, and adds warnings that follow the words "the file".
     pub(super) fn read<T>(
         reader: &mut InputReader<'_>,
         (name, cursor): (&str, Cursor<'a>),
-        parse: impl FnOnce(&str, &mut Vec<String>) -> Result<T, LineError>,
+        parse: impl FnOnce(&str) -> Result<T, LineError>,
     ) -> Parsed<(Self, T)> {
         let (path, text) = reader
             .read(name, cursor, MAX_BYTES)
             .map_err(|error| cursor.invalid(error))?;
         let origin = Self { cursor, path };
-        let mut warnings = Vec::new();
-        let content = parse(&text, &mut warnings)
-            .map_err(|(line, message)| origin.error(line.max(1), message))?;
-        reader.inputs.warnings.extend(
-            warnings
-                .iter()
-                .map(|text| format!("the file of {} {text}", cursor.key)),
-        );
+        let content = parse(&text).map_err(|(line, message)| origin.error(line.max(1), message))?;
         Ok((origin, content))
     }
 

@@ -3,19 +3,22 @@
 use std::collections::HashMap;
 
 use csv::StringRecord;
-use quarry_core::util::format;
 use quarry_core::util::input::clean;
+use unicode_normalization::UnicodeNormalization;
 
 use super::columns::{self, Kind};
-use super::edge_list::{ENDS, EdgeList};
+use super::edge_list;
 use crate::model::limits::{MAX_SIMULATED_LINKS, MAX_SIMULATED_NODES};
 use crate::model::names::{check_name, is_numeric};
-use crate::model::spreadsheet::{is_missing, number, shown};
+use crate::model::spreadsheet::{is_missing, shown, whole};
 use crate::model::table::{LineError, Table};
 use crate::model::values::{Bandwidth, LinkSettings};
 
-/// The most characters of a number with a thousands separator. An IP address could pass for a longer one.
-const MAX_GROUPED: usize = 7;
+/// The headers of `--write-graph`. Its files mark no value as missing, so each word in them is a name.
+const WRITTEN: [&str; 2] = [
+    "source,target,latency_ms,jitter_ms,bandwidth_mbit\n",
+    "name,group,share,region,upload_mbit,download_mbit\n",
+];
 
 /// What a file calls a node.
 #[derive(Debug)]
@@ -23,38 +26,21 @@ pub(super) struct Label {
     /// A valid name. That of the number 17 is `n17`, because a name cannot be a number.
     pub(super) name: String,
     pub(super) number: Option<usize>,
+    /// Whether it can mark a missing value, as `NA` does.
+    pub(super) may_be_missing: bool,
     /// The first line that has it.
     pub(super) line: u64,
 }
 
-/// Removes the `'` with which a file keeps a text from being read as a formula or a comment.
+/// Removes the `'` with which a file keeps a text from being read as a formula, a comment or a blank.
 fn unguarded(cell: &str) -> &str {
     cell.strip_prefix('\'')
-        .filter(|rest| rest.starts_with(['=', '+', '-', '@', '#']))
+        .filter(|rest| rest.starts_with(['=', '+', '-', '@', '#']) || is_missing(rest))
         .unwrap_or(cell)
 }
 
-/// Reads a whole number, to which a spreadsheet may have added decimals or a thousands separator.
-fn whole(cell: &str) -> Option<usize> {
-    // R writes 100000 as `1e+05`.
-    if cell.contains('+')
-        && let Ok(value @ 0.0..1e9) = cell.parse::<f64>()
-    {
-        return (value.fract() == 0.0).then_some(value as usize);
-    }
-    let mut endings = [".0", ",0", ".00", ",00"].into_iter();
-    let digits = endings
-        .find_map(|zeros| cell.strip_suffix(zeros))
-        .unwrap_or(cell);
-    let is_short = digits.chars().count() <= MAX_GROUPED && !digits.contains(['e', 'E', '-']);
-    digits
-        .parse()
-        .ok()
-        .or_else(|| Some(number(digits, '\0').filter(|_| is_short)? as usize))
-}
-
 impl Label {
-    fn parse(cell: &str, line: u64) -> Result<Self, String> {
+    fn parse(cell: &str, line: u64, text: &str) -> Result<Self, String> {
         if cell.is_empty() || cell.starts_with('#') {
             let hint = if cell.is_empty() {
                 ""
@@ -71,11 +57,16 @@ impl Label {
         // NetworkX labels the nodes of a grid with tuples, such as `(0, 1)`.
         let name = match (number, unguarded(cell)) {
             (Some(number), _) => format!("n{number}"),
-            (None, text) if is_numeric(text) && !is_missing(text) => format!("n{text}"),
-            (None, text) => text.replace(", ", " ").replace(',', " "),
+            (None, word) if is_numeric(word) && !is_missing(word) => format!("n{word}"),
+            (None, word) => word.replace(", ", " ").replace(',', " "),
         };
         check_name(&name).map_err(|error| error.to_string())?;
-        Ok(Self { name, number, line })
+        Ok(Self {
+            name,
+            number,
+            may_be_missing: may_be_missing(cell, text),
+            line,
+        })
     }
 
     /// The label for a message.
@@ -89,14 +80,15 @@ fn cell(row: &StringRecord, index: usize) -> &str {
     clean(row.get(index).unwrap_or_default())
 }
 
-/// Warns of the first name, each of which comes with its line, that may stand for a missing value.
-fn missing_name<'a>(kind: &str, mut names: impl Iterator<Item = (&'a str, u64)>) -> Option<String> {
-    let (name, line) = names.find(|(name, _)| is_missing(name) || *name == "#N/A")?;
-    Some(format!(
-        "has {} on line {line}, which was read as the name of a {kind}; if it marks a missing \
-         value, remove it",
-        shown(name)
-    ))
+/// Whether a name in the file with this text can also mark a missing value.
+fn may_be_missing(cell: &str, text: &str) -> bool {
+    (is_missing(cell) || cell == "#N/A") && !WRITTEN.iter().any(|header| text.starts_with(header))
+}
+
+/// Whether two labels differ only in letter case, or in the format of a number. `007` can be a text.
+fn is_same_label(a: &str, b: &str) -> bool {
+    let is_number = |number| whole(b) == Some(number) && a.starts_with('0') == b.starts_with('0');
+    unguarded(a).eq_ignore_ascii_case(unguarded(b)) || whole(a).is_some_and(is_number)
 }
 
 /// Parses each row of a table, which must have from one to `most`.
@@ -137,43 +129,53 @@ pub(super) struct LinkList {
     /// In the order of the file. A node that is spelled in several ways has several.
     pub(super) labels: Vec<Label>,
     pub(super) rows: Vec<LinkRow>,
+    /// The first line that has a weight other than 1.
+    pub(super) weighted: Option<u64>,
 }
 
-pub(super) fn parse_links(text: &str, warnings: &mut Vec<String>) -> Result<LinkList, LineError> {
-    let list;
-    let (table, ends) = if let Some(found) = ENDS
-        .into_iter()
-        .find_map(|names| Table::find(text, names).ok())
-    {
-        found
-    } else {
-        list = EdgeList::parse(text, warnings)?;
-        list.table()
-    };
+pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
+    let (table, ends) = edge_list::table(text)?;
     let wanted = [
         ("latency", Kind::Delay),
         ("jitter", Kind::Delay),
         ("bandwidth", Kind::Bandwidth),
+        ("weight", Kind::Text),
     ];
-    let [latency, jitter, bandwidth] = columns::find(&table, &ends, wanted, warnings)?;
+    let known = columns::find(&table, wanted)?;
+    let check_unknown = columns::check_unknown(&table, &ends, &known);
+    let [latency, jitter, bandwidth, weight] = &known;
     let (mut labels, mut indexes) = (Vec::new(), HashMap::<Box<str>, u32>::new());
+    let mut spellings = HashMap::new();
     let mut index_of = |cell: &str, line| {
         if let Some(index) = indexes.get(cell) {
             return Ok(*index);
         }
         let index = labels.len() as u32;
-        labels.push(Label::parse(cell, line)?);
+        let label = Label::parse(cell, line, text)?;
+        let look = match label.name.trim_end_matches('.') {
+            name if name.is_ascii() => name.to_ascii_lowercase(),
+            name => name.nfkc().flat_map(char::to_lowercase).collect(),
+        };
+        let other = spellings.insert(look, cell.to_owned());
+        if let Some(other) = other.filter(|other| !is_same_label(other, cell)) {
+            let [a, b] = [&other, cell].map(shown);
+            return Err(format!(
+                "{a} and {b} can be one node or two; write them alike"
+            ));
+        }
+        labels.push(label);
         indexes.insert(cell.into(), index);
-        Ok::<_, String>(index)
+        Ok(index)
     };
-    let mut loops = Vec::new();
+    let mut weighted = None;
     let rows = each_row(&table, MAX_SIMULATED_LINKS, |line, row| {
+        check_unknown(row)?;
+        if weighted.is_none() && weight.text(row).is_some_and(|cell| whole(cell) != Some(1)) {
+            weighted = Some(line);
+        }
         let [a, b] = ends.map(|column| cell(row, column));
-        // Before the labels count, so that a node with only a loop does not exist.
-        if !a.is_empty()
-            && (a.eq_ignore_ascii_case(b) || whole(a).is_some_and(|a| whole(b) == Some(a)))
-        {
-            loops.push(line);
+        // A loop carries nothing. This comes first, so that a node with only a loop does not exist.
+        if !a.is_empty() && is_same_label(a, b) {
             return Ok(None);
         }
         let [source, target] = [a, b].map(|label| index_of(label, line));
@@ -189,36 +191,25 @@ pub(super) fn parse_links(text: &str, warnings: &mut Vec<String>) -> Result<Link
         }))
     })?;
     let rows: Vec<_> = rows.into_iter().flatten().collect();
-    let padded = indexes
-        .keys()
-        .filter(|cell| cell.starts_with('0'))
-        .filter_map(|cell| {
-            let plain = cell.parse::<usize>().ok()?.to_string();
-            (plain != **cell && indexes.contains_key(&*plain)).then_some((cell, plain))
+    let is_link = |(_, row): &(u64, StringRecord)| {
+        let [a, b] = ends.map(|column| cell(row, column));
+        let is_pair = whole(a).is_some() == whole(b).is_some() && !a.is_empty() && !b.is_empty();
+        is_pair && (indexes.contains_key(a) || indexes.contains_key(b))
+    };
+    let (line, problem) = if let Some((line, _)) = table.title().find(is_link) {
+        (line, "the row can be a link or a title above the header")
+    } else if rows.is_empty() {
+        (table.line + 1, "every row links a node to itself")
+    } else if latency.exists() && rows.iter().all(|row| row.settings.latency.is_none()) {
+        (table.line, "the column latency has no value")
+    } else {
+        return Ok(LinkList {
+            labels,
+            rows,
+            weighted,
         });
-    warnings.extend(padded.min().map(|(cell, plain)| {
-        format!(
-            "has {} and {plain}, which were read as one node",
-            shown(cell)
-        )
-    }));
-    if latency.exists() && rows.iter().all(|row| row.settings.latency.is_none()) {
-        warnings.push("has a column latency without any value".to_owned());
-    }
-    if let Some(line) = loops.first() {
-        if rows.is_empty() {
-            return Err((*line, "every row links a node to itself".to_owned()));
-        }
-        warnings.push(format!(
-            "links a node to itself in {}, first on line {line}; such loops were dropped",
-            format::count(loops.len(), "row")
-        ));
-    }
-    warnings.extend(missing_name(
-        "node",
-        labels.iter().map(|label| (&*label.name, label.line)),
-    ));
-    Ok(LinkList { labels, rows })
+    };
+    Err((line, problem.to_owned()))
 }
 
 pub(in crate::scenario::file) struct NodeRow {
@@ -230,11 +221,8 @@ pub(in crate::scenario::file) struct NodeRow {
     pub(crate) bandwidth: [Option<Bandwidth>; 2],
 }
 
-pub(super) fn parse_nodes(
-    text: &str,
-    warnings: &mut Vec<String>,
-) -> Result<Vec<NodeRow>, LineError> {
-    let (table, [name]) = Table::find(text, [&["id", "node", "name"]])?;
+pub(super) fn parse_nodes(text: &str) -> Result<Vec<NodeRow>, LineError> {
+    let (table, required @ [name]) = Table::find(text, [&["id", "node", "name"]])?;
     let wanted = [
         ("group", Kind::Text),
         ("share", Kind::Share),
@@ -242,27 +230,29 @@ pub(super) fn parse_nodes(
         ("upload", Kind::Bandwidth),
         ("download", Kind::Bandwidth),
     ];
-    let [group, share, region, upload, download] =
-        columns::find(&table, &[name], wanted, warnings)?;
-    let group_name = |cell: &str| {
-        whole(cell).map_or_else(
-            || unguarded(cell).to_owned(),
-            |number| format!("group{number}"),
-        )
+    let known = columns::find(&table, wanted)?;
+    let check_unknown = columns::check_unknown(&table, &required, &known);
+    let [group, share, region, upload, download] = &known;
+    let group_name = |cell: &str| match whole(cell) {
+        Some(number) => Ok(format!("group{number}")),
+        None if may_be_missing(cell, text) => Err(format!(
+            "the group {cell} can be a name or a missing value; write '{cell} for a name, or \
+             leave the cell blank"
+        )),
+        None => Ok(unguarded(cell).to_owned()),
     };
-    let rows = each_row(&table, MAX_SIMULATED_NODES, |line, row| {
+    each_row(&table, MAX_SIMULATED_NODES, |line, row| {
+        check_unknown(row)?;
+        let label = cell(row, name);
+        if label.eq_ignore_ascii_case("total") && !text.starts_with(WRITTEN[1]) {
+            return Err("the row can be a node or a sum; remove or rename it".to_owned());
+        }
         Ok(NodeRow {
-            label: Label::parse(cell(row, name), line)?,
-            group: group.text(row).map(group_name),
+            label: Label::parse(label, line, text)?,
+            group: group.text(row).map(group_name).transpose()?,
             share: share.fraction(row)?,
             region: region.text(row).map(|cell| unguarded(cell).to_owned()),
             bandwidth: [upload.quantity(row)?, download.quantity(row)?],
         })
-    })?;
-    warnings.extend(missing_name(
-        "group",
-        rows.iter()
-            .filter_map(|row| Some((row.group.as_deref()?, row.label.line))),
-    ));
-    Ok(rows)
+    })
 }

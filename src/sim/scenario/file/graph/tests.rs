@@ -50,7 +50,11 @@ fn every_form_of_a_file_gives_the_same_links() {
         "\"\",\"from\",\"to\",latency_ms,bandwidth\n\"1\",0,1,12.5,8mbit\n\"2\",1,2,<NA>,N/A\n",
         "\"from\" \"to\" \"latency_ms\" \"bandwidth\"\n\"1\" 0 1 12.5 \"8mbit\"\n\"2\" 1 2 NA NA\n",
         "0 1 {'latency_ms': np.float64(12.5), 'bandwidth': '8 Mbps'}\n1 2 {}\n",
-        "src,dst,latency_min,latency_ms,bandwidth\n0,1,9,12.5,8mbit\n1,2,9,NULL,\n",
+        "src,dst,ignore_min,latency_ms,bandwidth\n0,1,9,12.5,8mbit\n1,2,9,NULL,\n",
+        "Unnamed: 0,Node 1,Node 2,latency_ms,bandwidth,Remarks\n0,0,1,12.5,8mbit,2nd try\n1,1,2,,,ok\n",
+        "Graph 1\nsource target latency_ms bandwidth\n0 1 12,5 8mbit\n1  2 - -\n",
+        "source,target,latency_s,bandwidth_mbit\n0,1,.0125,08\n1,2\n",
+        "# source target latency_ms bandwidth\n0 1 12.5 8mbit\n1 2 nan nan\n",
     ] {
         assert_eq!(
             links("network.latency = '1s'", file, ""),
@@ -123,7 +127,9 @@ fn mistake_is_rejected_with_its_line() {
             "line 3: a node with a strategy has no links",
         ),
     ] {
-        let error = load(text, &format!("source,target,latency\n{rows}"), "").unwrap_err();
+        let has_third = rows.lines().any(|row| row.matches(',').count() > 1);
+        let third = if has_third { ",latency" } else { "" };
+        let error = load(text, &format!("source,target{third}\n{rows}"), "").unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
     for (nodes, expected) in [
@@ -141,32 +147,6 @@ fn mistake_is_rejected_with_its_line() {
     ] {
         let error = load("", TRIANGLE, nodes).unwrap_err();
         assert!(error.contains(expected), "{error}");
-    }
-}
-
-#[test]
-fn missing_latency_or_unknown_column_causes_a_warning() {
-    let scenario = load("", "source,target,latency_ms\na,b,1\nb,c,NaN", "").unwrap();
-    assert!(scenario.inputs.warnings[0].contains("no latency for 1 link"));
-    let scenario = load("", ",source,target,delay,latency_max\n0,a,b,1,2", "").unwrap();
-    assert!(scenario.inputs.warnings[0].ends_with("no effect: \"delay\", \"latency_max\""));
-}
-
-#[test]
-fn setting_that_a_graph_leaves_out_causes_a_warning() {
-    for (text, expected) in [
-        ("network.latency = '1s'", "replaces that of [network]"),
-        (
-            "network.regions = 'internet-2019'",
-            "replaces that of the regions",
-        ),
-        (
-            "network.nodes = 3\nnode = [{ strategy = 'selfish' }]",
-            "outside the graph",
-        ),
-    ] {
-        let scenario = load(text, "source,target,latency_ms\na,b,1", "").unwrap();
-        assert!(scenario.inputs.warnings[0].contains(expected), "{text}");
     }
 }
 
@@ -218,23 +198,38 @@ fn edge_lists_of_other_tools_give_their_links() {
         "# Links from May to June\n# FromNodeId\tToNodeId\n1\t2\n2\t1\n2\t3\n",
         "% sym positive\n% 2 3 3\n1\t2 5\n 2   3 0,5 # note\n",
         "%%MatrixMarket matrix coordinate pattern symmetric\n3 3 2\n2 1\n3 2\n",
-        "1,2\n2,3\n9,9\n3,3.0\n",
+        "1,2\n2,3\n9,9\n3,3.0\n1,2\n",
+        "# FromNodeId\tToNodeId\n1 2\n2\t3 # note\n",
+        "id,channel_id,to_node_id,from_node_id\n0,0,1,2\n1,0,2,1\n2,1,2,3\n",
+        "1;2;\n;;\n2;3;\n",
         "1 2e+00\n2 3\n",
+        "1 2 {'weight': 4}\n2 3 {'colour': 'red'}\n",
         "from,to,source\n1,2,dns\n2,3,dns\n",
         "1|2|-1\n2|3|0\n",
-        "n1 n2\nn2 n3\n",
-        ",0,1\n0,1,2\n1,2,3\n",
-        "Source,Target,Type,Id,Label\n1,2,Undirected,0,\n2,3,Undirected,1,\n",
-        "channel,node1_pub,node2_pub\n7,1,2\n8,2,3\n9,2,3\n",
-        "edge1,edge2,node1,node2\n4,5,1,2\n6,7,2,3\n",
-        "peer;neighbor;seen\n1;2;x\n2;3;y\n",
+        "n1 n2\nN2 n3\n",
+        "Source,Target,Type,Id,Label,Weight\n1,2,Undirected,0,,1.0\n2,3,Undirected,1,,2.0\n",
+        "channel_id,node1_pub,node2_pub\n7,1,2\n8,2,3\n9,2,3\n",
+        "Crawl, 1\npeer;neighbor;seen\n1;2;x\n2;3;y\n",
     ] {
-        assert_eq!(links("", file, ""), "n1~n2, n2~n3", "{file}");
+        assert_eq!(
+            links("network.latency = 0", file, ""),
+            "n1~n2, n2~n3",
+            "{file}"
+        );
     }
     let key = "02ab".repeat(32);
     for (file, expected) in [
         ("(0, 0) (0, 1) {}", "(0 0)~(0 1)"),
         ("New York\tSt. John's", "New York~St. John's"),
+        (
+            "New York,San Jose\nSan Jose,Reno",
+            "Reno~San Jose, New York~San Jose",
+        ),
+        ("node1 node2\nnode2 node3", "node1~node2, node2~node3"),
+        ("node1,node3\nnode1,node2", "node1~node2, node1~node3"),
+        ("0 1\n1 2", "n0~n1, n1~n2"),
+        ("é b\nc e\u{301}", "b~é, c~é"),
+        ("0,1,{}\n1,2,{}", "n0~n1, n1~n2"),
         ("[::1]:1 10.0.0.1:2", "[::1]:1~10.0.0.1:2"),
         ("-1 116374117927631468606", "n-1~n116374117927631468606"),
         (&format!("{key}a {key}b"), &format!("{key}a~{key}b")),
@@ -247,10 +242,9 @@ fn edge_lists_of_other_tools_give_their_links() {
 fn edge_list_that_cannot_be_used_gets_a_cause_and_a_remedy() {
     for (file, expected) in [
         (
-            "# adjacency\n1 2 3\n2 3\n3\n",
-            "line 3: the row has 2 cells, and line 2 has 3",
+            "# adjacency\n1 2\n2 3 4\n3\n",
+            "line 3: the row has 3 cells, not 2",
         ),
-        ("id,x,y\n7,a,b\n8,b,c\n", "line 1: the header does not say"),
         (
             "1 2\n2 3\n4 5\n",
             "2 components, and the largest has 3 of its 5 nodes",
@@ -269,61 +263,105 @@ fn edge_list_that_cannot_be_used_gets_a_cause_and_a_remedy() {
 }
 
 #[test]
-fn input_that_can_be_read_in_two_ways_causes_a_warning() {
+fn scenario_that_does_not_fit_its_graph_is_noted() {
+    let timed = "a b {'latency_s': 1}";
     let link = "link = [{ a = 1, b = 2, latency = '1s' }]";
-    for (text, file, nodes, expected) in [
-        ("", "1 2\n2 2", "", "in 1 row, first on line 2"),
-        ("", "1 2\n1 2", "", "parallel links"),
-        ("", "1 2\n2 1", "", ""),
-        ("", "from,to,latency_ms\na,b,NA", "", "without any value"),
-        ("", "0,1\n1,2\n2,3", "", "starts with 0,1"),
-        ("", "0,1,2\n1,2,3\n2,3,1", "", "row numbers"),
-        ("", "7 1\n007 2", "", "read as one node"),
+    let attacker = |keys| format!("network.nodes = 3\nnode = [{{ strategy = 'selfish', {keys} }}]");
+    for (text, file, expected) in [
         (
-            "network.bandwidth = '1mbit'",
-            "a b {'bandwidth': inf}",
             "",
-            "a bandwidth, which replaces",
+            "from,to,latency_ms\na,b,1\nb,c,NaN",
+            "no latency for 1 link",
         ),
         (
             "step = [{ action = 'add' }]",
-            "a b {'latency_s': 1}",
-            "",
+            timed,
             "that the scenario adds",
         ),
+        ("network.latency = '1s'", timed, "`latency`"),
+        ("network.regions = 'internet-2019'", timed, "`regions`"),
         (
-            "network.nodes = 2\nnode = [{ name = 'n2' }]",
-            "0 1",
-            "",
-            "took the place of 0",
+            "network.bandwidth = '1mbit'",
+            "a b {'bandwidth': inf}",
+            "`bandwidth`",
         ),
         (
-            "network.nodes = 3\nnode = [{ strategy = 'selfish', linked = false }]",
-            "0 1",
-            "",
-            "",
+            &attacker("share = 0.3"),
+            timed,
+            "outside the network's graph",
         ),
+        (&attacker("linked = false"), "0 1", ""),
         (
-            "network.nodes = 3\nnode = [{ name = 'b', strategy = 'selfish', linked = true }]",
+            &attacker("name = 'b', linked = true"),
             "a b\nb c",
-            "",
             "through an attacker",
         ),
-        ("", "1 2 50", "", "column 3"),
-        ("", "x y\na b", "", "read as their headings"),
-        ("", "a b\nb c\nc A", "", "read as one node"),
-        ("", "from,to\na,NA", "", "missing value"),
-        ("", "from,to,latency_min\na,b,12", "", "read as minutes"),
-        ("", "a b", "id,group\na,x\nb,NA", "missing value"),
-        ("", "a b", "id,region\na,europe\nb,NA", "North America"),
-        (link, "0 1\n1 2", "", "in the graph's files"),
-        (link, "1 2\n2 3", "", ""),
+        (link, "0 1\n1 2", "in the graph's files"),
+        (link, "1 2\n2 3", ""),
     ] {
-        let found = load(text, file, nodes).unwrap().inputs.warnings.concat();
+        let found = load(text, file, "").unwrap().inputs.notes().concat();
         assert!(
             found.contains(expected) && found.is_empty() == expected.is_empty(),
-            "{file}: {found}"
+            "{text}: {found}"
         );
+    }
+}
+
+#[test]
+fn input_that_would_be_ignored_or_guessed_is_rejected() {
+    let named = "network.nodes = 2\nnode = [{ name = 'n2' }]";
+    for (text, file, nodes, expected) in [
+        ("", "from,to,latency_ms\na,b,NA", "", "has no value"),
+        (
+            "",
+            "from,to,weight\na,b,1\nb,c,40",
+            "",
+            "line 3: the links have weights",
+        ),
+        ("", "7 1\n007 2", "", "line 2: \"7\" and \"007\" can be one"),
+        ("", "a b\nb c\nc a.", "", "can be one node or two"),
+        ("", "a b\nb c\nc Ａ", "", "can be one node or two"),
+        ("", "7 1\nn7 2", "", "can be one node or two"),
+        (
+            "",
+            "1,2\nsource,target\n2,3",
+            "",
+            "line 1: the row can be a link",
+        ),
+        ("", "from,to\na,NA", "", "write 'NA for a node"),
+        ("", "a b", "id,group\na,x\nb,NA", "write 'NA for a name"),
+        ("", "a b", "id,region\na,NA\nb,NA", "unknown region \"NA\""),
+        (
+            "",
+            "",
+            "id,upload_mbit\na,1\nb,2\nTotal,3",
+            "line 4: the row can be a node",
+        ),
+        (named, "0 1", "", "would take the place of 0"),
+    ] {
+        let error = load(text, file, nodes).unwrap_err();
+        assert!(error.contains(expected), "{file}: {error}");
+    }
+    for (text, file, nodes) in [
+        ("", "from,to,weight\na,b,1.0", ""),
+        ("", "from,to\na,'NA", ""),
+        (
+            "",
+            "from,to\na,NA",
+            "id,group,region\na,'None,-\nNA,,europe",
+        ),
+    ] {
+        load(text, file, nodes).expect(file);
+    }
+}
+
+#[test]
+fn written_files_can_have_any_name() {
+    let file = "source,target,latency_ms,jitter_ms,bandwidth_mbit\nNA,total,5,0,inf\n";
+    let nodes = "name,group,share,region,upload_mbit,download_mbit\nNA,,0.5,,inf,inf\n\
+                 total,None,0.5,,inf,inf\n";
+    for nodes in ["", nodes] {
+        assert_eq!(links("", file, nodes), "NA~total 5ms");
     }
 }
 
@@ -340,65 +378,58 @@ fn links_from_a_flag_give_a_built_in_scenario_their_nodes() {
 }
 
 #[test]
-fn file_that_can_be_another_graph_needs_a_header() {
-    for (file, expected) in [
+fn header_in_the_message_settles_an_ambiguous_file() {
+    for (first, rows, header, expected) in [
         (
-            "id,channel,a,b\n0,0,7,8\n1,0,8,7\n2,1,8,9\n3,1,9,8",
-            "columns 3 and 4",
+            "",
+            "1 2 50\n2 3 50",
+            "source target latency_ms",
+            "n1~n2 50ms, n2~n3 50ms",
+        ),
+        ("", "1 2 50\n2 3 50", "source target ignore", "n1~n2, n2~n3"),
+        ("", "0,1\n1,2", "source,target", "n0~n1, n1~n2"),
+        (
+            "",
+            "a b 0,5\nb c 1,5",
+            "source target latency_ms",
+            "a~b 0.5ms, b~c 1.5ms",
+        ),
+        ("alice,bob", "a,b", "source,target", "a~b"),
+        ("Graph 1", "1;2", "source;target", "n1~n2"),
+        ("child,parent,cost", "b,a,7", "source,target,ignore", "a~b"),
+        (
+            "from;to;delay_ms",
+            "a;b;40",
+            "from;to;latency_ms",
+            "a~b 40ms",
         ),
         (
-            "0,1,2\n1,2,3\n2,3,1\n3,2,1",
-            "row numbers, and columns 2 and 3",
+            "from,to,latency_min",
+            "a,b,12",
+            "from,to,latency_ms",
+            "a~b 12ms",
         ),
-        ("peer,neighbor,fee1,fee2\na,b,1,2\nb,c,2,3", "does not say"),
-        ("peer,neighbor,fee1,fee2\n1,2,7,8\n2,3,8,9", "does not say"),
         (
-            "id,channel,a,b\n1,0,7,8\n2,0,8,7\n3,1,8,9\n4,1,9,8",
-            "columns 3 and 4",
+            "from,to,km,Speed (Mbps)",
+            "a,b,,8",
+            "from,to,km,bandwidth_Mbps",
+            "a~b 8mbit",
         ),
-        ("a b 0,5\nb c 1,5", "the delimiter can be ',' or ' '"),
-        ("Al Bo\nbo cy", "a heading or a node"),
+        ("from,to,", "a,b,40", "from,to,ignore_", "a~b"),
+        ("from,to,up", "a,b,false", "from,to,ignore_up", "a~b"),
     ] {
-        let error = load("", file, "").unwrap_err();
-        assert!(
-            error.contains(expected) && error.contains("header"),
-            "{error}"
-        );
+        let error = load("", &format!("{first}\n{rows}"), "").unwrap_err();
+        assert!(error.contains(&format!("\"{header}\"")), "{error}");
+        assert_eq!(links("", &format!("{header}\n{rows}"), ""), expected);
     }
-}
-
-#[test]
-fn file_with_one_likely_reading_loads() {
-    for (file, nodes) in [
-        (
-            "id,channel,source,target\n0,0,7,8\n1,0,8,7\n2,1,8,9\n3,1,9,8",
-            3,
-        ),
-        (
-            "id,channel,node1,node2\n0,0,7,8\n1,0,8,7\n2,1,8,9\n3,1,9,8",
-            3,
-        ),
-        ("0 1 2\n1 2 1\n2 3 1\n3 0 2", 4),
-        ("1 2 1\n1 3 1\n2 4 1", 4),
-        ("1 2 7 7\n1 3 8 8", 3),
-        ("a,hub,10,5\nb,hub,20,10\nc,hub,30,5", 4),
-        (
-            "id,channel,peer1,peer2\n0,0,a,b\n1,0,b,a\n2,1,b,c\n3,1,c,b",
-            3,
-        ),
-        ("child,parent,cost\n2,1,5\n3,1,2\n4,2,1\n5,2,3", 5),
-        ("0 1 2\n1 2 3\n2 3 1", 4),
-        ("1,2,2\n1,3,2\n2,4,1", 4),
-        ("child,parent,cost,hops\nb,a,1,1\nc,b,1,2\nd,b,2,2", 4),
-        ("child,parent,latency_ms,jitter_ms\nb,a,1,2\nc,b,2,1", 3),
-        ("source target weight\na b 0,5\nb c 1,5", 3),
-        ("New York,San Jose\nSan Jose,Los Angeles", 3),
+    for (nodes, header) in [
+        ("name,hashrate\na,30 TH/s", "name,share"),
+        ("name,location\na,Europe", "name,region"),
+        ("name,strategy\na,selfish", "name,ignore_strategy"),
+        ("a\nb", "id"),
     ] {
-        assert_eq!(
-            load("", file, "").unwrap().config.nodes.len(),
-            nodes,
-            "{file}"
-        );
+        let error = load("", "", nodes).unwrap_err();
+        assert!(error.contains(&format!("\"{header}\"")), "{error}");
     }
 }
 
@@ -418,8 +449,8 @@ fn markdown_fence_is_not_a_node() {
 
 #[test]
 fn oversized_row_is_rejected_with_or_without_a_header() {
-    for first in ["source,target,note", "b,a,x"] {
-        let file = |bytes: usize| format!("{first}\na,b,{}\n", "x".repeat(bytes));
+    for (first, start) in [("source,target,note", "a,b,"), ("b a", "a b # ")] {
+        let file = |bytes: usize| format!("{first}\n{start}{}\n", "x".repeat(bytes));
         assert_eq!(links("", &file(100_000), ""), "a~b");
         let error = load("", &file(9_000_000), "").unwrap_err();
         assert!(error.contains("line 2: the row has more than"), "{error}");
