@@ -193,12 +193,12 @@ fn eight_nodes_in_four_regions_run_on_both_back_ends() {
         assert_eq!(summary["nodes"][2]["region"], "japan");
         let events = workspace.read(&format!("{out}/events.jsonl"));
         assert!(
-            events.contains(r#""a":1,"b":8,"latency_ms":294.0"#),
+            events.contains(r#""a":1,"b":8,"latency_ms":147.0"#),
             "{out}"
         );
-        // Six of a block's seven arrivals are in other regions, and the nearest is 124 ms away.
+        // Six of a block's seven arrivals are in other regions, and the nearest is 62 ms away.
         assert!(
-            summary["results"]["median_delay"].as_f64() > Some(0.12),
+            summary["results"]["median_delay"].as_f64() > Some(0.06),
             "{out}"
         );
     }

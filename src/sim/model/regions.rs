@@ -19,10 +19,14 @@ const NAMES: [&str; 6] = [
     "australia",
 ];
 
-/// A built-in table. Each array is in the order of [`NAMES`].
+/// The names of the built-in tables. Those of SimBlock apply its round-trip times one way, as it does.
+pub(crate) const TABLES: &str =
+    r#""internet-2019", "internet-2015", "simblock-2019", "simblock-2015""#;
+
+/// The Internet of one year. Each array is in the order of [`NAMES`].
 struct Internet {
-    name: &'static str,
-    latency_ms: [[u64; 6]; 6],
+    year: &'static str,
+    round_trip_ms: [[u64; 6]; 6],
     upload_kbit: [u64; 6],
     download_kbit: [u64; 6],
     /// The fraction of Bitcoin's nodes in each region.
@@ -33,8 +37,8 @@ struct Internet {
 /// `NetworkConfiguration.java`).
 const INTERNETS: [Internet; 2] = [
     Internet {
-        name: "internet-2015",
-        latency_ms: [
+        year: "2015",
+        round_trip_ms: [
             [36, 119, 255, 310, 154, 208],
             [119, 12, 221, 242, 266, 350],
             [255, 221, 137, 347, 256, 269],
@@ -47,8 +51,8 @@ const INTERNETS: [Internet; 2] = [
         nodes: [0.3869, 0.5159, 0.0113, 0.0574, 0.0119, 0.0166],
     },
     Internet {
-        name: DEFAULT_TABLE,
-        latency_ms: [
+        year: "2019",
+        round_trip_ms: [
             [32, 124, 184, 198, 151, 189],
             [124, 11, 227, 237, 252, 294],
             [184, 227, 88, 325, 301, 322],
@@ -72,17 +76,30 @@ pub struct Region {
     pub(crate) weight: f64,
 }
 
-/// The names of the built-in tables.
-pub(crate) fn built_in_names() -> [&'static str; 2] {
-    INTERNETS.each_ref().map(|table| table.name)
+/// Whether the name of a built-in table asks for SimBlock's own latencies.
+pub(crate) fn is_simblock(name: &str) -> bool {
+    name.trim().to_ascii_lowercase().starts_with("simblock-")
+}
+
+/// Whether the built-in tables have a region.
+pub(crate) fn is_built_in(region: &str) -> bool {
+    NAMES.iter().any(|name| is_same_name(name, region))
 }
 
 /// Returns the regions of a built-in table.
 pub(crate) fn built_in(name: &str) -> Option<Vec<Region>> {
-    let table = (INTERNETS.iter()).find(|table| table.name.eq_ignore_ascii_case(name.trim()))?;
+    let name = name.trim().to_ascii_lowercase();
+    let (year, divisor) = match name.split_once('-')? {
+        ("internet", year) => (year, 2),
+        ("simblock", year) => (year, 1),
+        _ => return None,
+    };
+    let table = INTERNETS.iter().find(|table| table.year == year)?;
     let region = |at: usize| Region {
         name: NAMES[at].to_owned(),
-        latencies: table.latency_ms[at].map(Duration::from_millis).into(),
+        latencies: table.round_trip_ms[at]
+            .map(|millis| Duration::from_millis(millis) / divisor)
+            .into(),
         bandwidth: NodeBandwidth {
             upload: Some(table.upload_kbit[at] * 1_000),
             download: Some(table.download_kbit[at] * 1_000),
@@ -173,7 +190,30 @@ mod tests {
         );
         let in_europe = (2..).find(|node| placement.region(*node).name == "europe");
         let latency = placement.latency((1, in_europe.unwrap()));
-        assert_eq!(latency, Duration::from_millis(350));
+        assert_eq!(latency, Duration::from_millis(175));
+    }
+
+    #[test]
+    fn latency_is_half_a_round_trip_unless_the_name_asks_for_simblock() {
+        let across_the_atlantic = |name: &str| {
+            let name = name.trim_matches('"');
+            (
+                built_in(name).unwrap()[0].latencies[1].as_micros(),
+                is_simblock(name),
+            )
+        };
+        assert_eq!(
+            TABLES
+                .split(", ")
+                .map(across_the_atlantic)
+                .collect::<Vec<_>>(),
+            [
+                (62_000, false),
+                (59_500, false),
+                (124_000, true),
+                (119_000, true)
+            ]
+        );
     }
 
     #[test]
@@ -203,7 +243,7 @@ mod tests {
     fn built_in_latencies_are_the_same_in_both_directions() {
         for table in &INTERNETS {
             for (a, b) in (0..6).flat_map(|a| (0..6).map(move |b| (a, b))) {
-                assert_eq!(table.latency_ms[a][b], table.latency_ms[b][a]);
+                assert_eq!(table.round_trip_ms[a][b], table.round_trip_ms[b][a]);
             }
         }
     }

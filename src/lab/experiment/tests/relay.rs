@@ -71,8 +71,8 @@ fn announced_block_is_validated_before_it_is_passed_on() {
 #[test]
 fn region_gives_a_link_its_latency_and_a_node_its_bandwidth() {
     let nodes = "[[node]]\nregion = 'Japan'\n[[node]]\nregion = 'north america'";
-    let network = "regions = 'internet-2015'\nlatency = '6ms'";
-    // Japan sends 3.4 Mbit/s, and is 154 ms from North America.
+    let network = "regions = 'internet-2015'\nlatency = '83ms'";
+    // Japan sends 3.4 Mbit/s, and is 77 ms from North America.
     assert_eq!(
         delays(network, &format!("block_size = 425000\n{nodes}")),
         [1.16]

@@ -91,9 +91,9 @@ pub(super) struct NetworkTable {
     /// The path of a CSV file with the columns `source` and `target`, relative to this file. It takes
     /// the place of `topology`.
     pub(super) links: Option<String>,
-    /// The latencies between regions: `"internet-2019"`, `"internet-2015"`, or the path of a CSV
-    /// matrix, relative to this file. The default is none, or `"internet-2019"` if the file names a
-    /// region.
+    /// The latencies between regions: `"internet-2019"`, `"internet-2015"`, `"simblock-2019"`,
+    /// `"simblock-2015"`, or the path of a CSV matrix, relative to this file. The default is none, or
+    /// `"internet-2019"` if the file names a region.
     pub(super) regions: Option<String>,
     /// The one-way delay of every link, in addition to that between its regions. The default is 0.
     pub(super) latency: Option<Delay>,

@@ -425,7 +425,7 @@ fn wrong_region_or_model_is_rejected_at_its_position() {
         ("[[node]]\nregion = ^'mars'", "one of north-america, europe"),
         (
             "[network]\nregions = ^'internet-2030'",
-            "\"internet-2019\" or a CSV file",
+            "\"simblock-2015\" or a CSV file",
         ),
         (
             "[[region]]\nname = 'japan'\n[[region]]\nname = ^'Japan'",
