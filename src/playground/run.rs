@@ -13,7 +13,7 @@ use quarry_sim::model::action::{Action, Outcome};
 use quarry_sim::model::backend::LiveNetwork;
 use quarry_sim::model::config::BackendKind;
 use quarry_sim::model::details::Query;
-use quarry_sim::model::event::{Event, NodeState, Record};
+use quarry_sim::model::event::{Event, Level, NodeState, Record};
 use quarry_sim::model::observed::ObservedState;
 use quarry_sim::model::polling::poll;
 use quarry_sim::scenario::next_button::NextButton;
@@ -39,6 +39,8 @@ pub struct Run {
     simulation: Rc<Simulation>,
     next: Rc<NextButton>,
     has_captions: bool,
+    /// What the scenario leaves open or sets in vain, until the log has begun and can take it.
+    notes: Vec<String>,
     /// `None` once the run has stopped.
     task: Option<Task>,
     /// By the IDs of their requests.
@@ -112,6 +114,7 @@ impl Run {
             simulation: Rc::clone(&simulation),
             next: Rc::clone(&next),
             has_captions: scenario.has_captions(),
+            notes: scenario.inputs.notes(),
             task: Some(Box::pin(async move {
                 simulation.run_yielding(&scenario, &next).await
             })),
@@ -130,6 +133,9 @@ impl Run {
             Some(Poll::Pending) => self.simulation.log().observed(check_drawn),
             Some(Poll::Ready(result)) => result.and(Err(LabError::Stopping)),
         };
+        for text in self.notes.drain(..) {
+            self.simulation.log().note(Level::Warning, text);
+        }
         result.map_err(|error| {
             self.stop();
             failure(error).to_string()

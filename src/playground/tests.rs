@@ -64,6 +64,12 @@ fn invalid_and_oversized_scenarios_are_refused() {
 }
 
 #[test]
+fn stored_scenario_with_a_setting_without_effect_opens_and_says_so() {
+    let run = start("[model]\ngamma = 0.5").unwrap();
+    assert!(run.records("", usize::MAX)[1].contains("`gamma` has no effect"));
+}
+
+#[test]
 fn time_passes_faster_if_blocks_take_minutes() {
     for (block_time, speed) in [("59s", r#""speed":1.0"#), ("10m", r#""speed":600.0"#)] {
         let run = start(&format!("block_time = '{block_time}'")).unwrap();

@@ -167,6 +167,48 @@ fn sweep_runs_again_after_its_program_is_repaired() {
 }
 
 #[test]
+fn runs_of_a_program_are_kept_only_on_request() {
+    let workspace = with_examples();
+    let run = |flags: &str, code| {
+        let line = "run selfish-mining --simulate --set blocks=50 --repeat 2 --jobs 1 --out out";
+        let program = "selfish=sh own.sh";
+        run_program(&workspace, &format!("{line}{flags}"), program, code)
+    };
+    let edit = |text: &str| fs::write(workspace.path("own.sh"), text).unwrap();
+    let first_run = || workspace.read("out/run-1/blocks.csv");
+    let only_first = "[ $QUARRY_STRATEGY_SEED = 1 ] || exit 1";
+    let honest = r#"while read e; do
+        case $e in *'"lead":-'*) move=adopt;; *'"lead":0'*) move=wait;; *) move=override;; esac
+        echo "{\"do\":\"$move\"}"
+    done"#;
+    edit("exec python3 selfish.py");
+    run(" --shard 1/2", 0);
+    let selfish = first_run();
+
+    edit(&format!("{only_first}; {honest}"));
+    for flags in ["", " --shard 1/2"] {
+        let text = run(flags, 1);
+        assert!(
+            text.contains("1 finished run") && text.contains("--reuse"),
+            "{text}"
+        );
+    }
+    // The second run fails, so the new first run waits in a subdirectory, and no command loses it.
+    assert!(run(" --overwrite", 1).contains("1 of 2 runs finished"));
+    let text = run(" --overwrite", 1);
+    assert!(
+        text.contains("unfinished-") && text.contains("--reuse"),
+        "{text}"
+    );
+    assert_eq!(first_run(), selfish);
+
+    edit(honest);
+    assert!(run(" --overwrite --reuse", 0).contains("1 of 2 runs had finished"));
+    assert_ne!(first_run(), selfish);
+    assert!(run(" --reuse", 0).contains("2 of 2 runs had finished"));
+}
+
+#[test]
 fn interrupt_ends_a_program_that_hangs_and_its_children() {
     let workspace = Workspace::new();
     let line = "run selfish-mining --simulate --out out --strategy-timeout 1h";

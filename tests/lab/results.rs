@@ -301,7 +301,8 @@ fn sweep_of_the_block_size_with_empty_blocks_warns_everywhere() {
     let workspace = Workspace::new();
     let file = format!("[parameters]\nsize = 1000\n[chain]\nmax_block_size = '$size'\n{ONE_BLOCK}");
     fs::write(workspace.path("size.toml"), file).unwrap();
-    let output = workspace.network("run size.toml --out out --set size=1000,2000", 0);
+    let line = "run size.toml --simulate --out out --set size=1000,2000 --set traffic=0.01";
+    let output = workspace.network(line, 0);
     let files = ["report.html", "summary.json", "runs.csv"]
         .map(|name| workspace.read(&format!("out/{name}")));
     for text in files.iter().chain([&output]) {

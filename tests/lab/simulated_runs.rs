@@ -162,7 +162,7 @@ fn results_of_another_sweep_are_never_mixed_in() {
     let scenario = workspace.network("scenarios stale-rate", 0);
     fs::write(workspace.path("own.toml"), &scenario).unwrap();
     fs::write(workspace.path("finds.csv"), "found_at,miner\n1,1\n").unwrap();
-    let line = "run own.toml --simulate --out out --set blocks=5,6";
+    let line = "run own.toml --simulate --out out --set nodes=5,6";
     workspace.network(&format!("{line} --shard 1/2"), 0);
     let before = files(&workspace.path("out"));
     let assert_rejected = |flags: &str, cause: &str| {
@@ -284,22 +284,45 @@ fn finds_of_a_run_reproduce_its_blocks() {
 }
 
 #[test]
-fn flags_that_would_have_no_effect_get_a_note() {
+fn input_that_would_be_ignored_is_rejected_before_anything_is_created() {
     let workspace = Workspace::new();
-    let (end, seed) = (
-        "blocks = 700 will probably",
-        "seed 1 is the same run as seed 2",
-    );
-    for (flags, note, is_shown) in [
-        ("--set time=10s,1d", end, true),
-        ("--set time=10s", end, false),
-        ("--set seed=1,2 --repeat 2", seed, true),
-        ("--set seed=1,3 --repeat 2", seed, false),
+    for (before, after, cause) in [
+        (
+            "--latency 500ms ",
+            "",
+            "--latency has no effect before 'run'",
+        ),
+        ("--chain regtest ", "", "--chain has no effect"),
+        ("--seed 7 ", " --set seed=8", "both give the seed"),
+        ("--seed 9223372036854775808 ", "", "less than 2^63"),
+        ("", " --set gamma=0.5", "`gamma` has no effect unless"),
+        ("", " --set time=10s,1d", "--set end.blocks="),
     ] {
-        let line = format!("run stale-rate --simulate --out out --overwrite {flags}");
-        let text = workspace.network(&line, 0);
-        assert_eq!(text.contains(note), is_shown, "{flags}: {text}");
+        let line = format!("{before}run stale-rate --simulate --out out{after}");
+        let text = workspace.network(&line, 2);
+        assert!(text.contains(cause), "{line}: {text}");
+        assert!(!workspace.path("out").exists());
     }
+}
+
+#[test]
+fn runs_of_another_build_are_kept_only_on_request() {
+    let workspace = Workspace::new();
+    let line = format!("{SWEEP} --out out");
+    workspace.network(&format!("{line} --shard 1/2"), 0);
+    let path = "out/run-3/quarry-state.json";
+    let mut state = workspace.json(path);
+    *state.pointer_mut("/finished/run/build").unwrap() = 1.into();
+    fs::write(workspace.path(path), state.to_string()).unwrap();
+    let before = files(&workspace.path("out"));
+    let text = workspace.network(&line, 1);
+    assert!(
+        text.contains("3 finished runs") && text.contains("another build"),
+        "{text}"
+    );
+    assert!(files(&workspace.path("out")) == before);
+    let text = workspace.network(&format!("{line} --reuse"), 0);
+    assert!(text.contains("3 of 6 runs had finished already"), "{text}");
 }
 
 #[test]
@@ -433,32 +456,19 @@ fn run_with_a_missing_or_changed_file_is_repeated_and_the_change_is_kept() {
 }
 
 #[test]
-fn settings_take_effect_or_cause_a_warning() {
+fn swept_key_that_leaves_the_chain_alone_causes_a_warning() {
     let workspace = Workspace::new();
-    let line = "--seed 7 --nodes 9 --chain regtest run race-attack --simulate --record summary --out out \
-                --set q=0.1,0.2 --set latency=0ms,1s --set n=15 --set trials=10";
+    let line = "--seed 7 run race-attack --simulate --record summary --out out \
+                --set q=0.1,0.2 --set subsidy=10,20 --set n=15 --set trials=10";
     let text = workspace.network(line, 0);
     assert_eq!(column(&workspace, "out/runs.csv", "run_seed"), ["7"; 4]);
-    assert!(
-        text.contains("--nodes has no effect") && text.contains("--chain has no effect"),
-        "{text}"
-    );
     let files = ["summary.json", "report.html", "results.csv"]
         .map(|name| workspace.read(&format!("out/{name}")));
     assert!(files[2].contains(",3.9") && files[2].contains("e-8,"));
     for text in files.iter().chain([&text]) {
         assert!(
-            text.contains("latency=0ms,1s had no effect") && !text.contains("0.2 had no effect")
+            text.contains("subsidy=10,20 had no effect") && !text.contains("0.2 had no effect")
         );
         assert!(text.contains("never gives up"));
     }
-}
-
-#[test]
-fn sweep_says_that_the_default_topology_changes() {
-    let workspace = Workspace::new();
-    fs::write(workspace.path("sizes.toml"), "end.blocks = 10").unwrap();
-    let text = workspace.network("run sizes.toml --simulate --set nodes=16,17 --out out", 0);
-    assert!(text.contains("the default topology changes"), "{text}");
-    assert!(workspace.read("out/report.html").contains("Random network"));
 }

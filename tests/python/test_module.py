@@ -71,6 +71,16 @@ def test_graph_keeps_its_attributes_and_its_sweep_continues(tmp_path, capsys):
         experiment.table("blocks")
 
 
+def test_runs_of_a_program_are_kept_only_on_request(tmp_path, capsys):
+    program = Path(__file__).parents[2] / "examples/strategies/selfish.py"
+    arguments = {"set": {"blocks": 50}, "strategy": {"selfish": f"'{sys.executable}' '{program}'"}, "repeat": 2, "out": tmp_path}
+    simulate("selfish-mining", **arguments)
+    with pytest.raises(QuarryError, match="--reuse"):
+        simulate("selfish-mining", **arguments)
+    simulate("selfish-mining", reuse=True, **arguments)
+    assert "2 of 2 runs had finished already" in capsys.readouterr().err
+
+
 def test_each_plot_of_a_report_is_a_file():
     experiment = simulate("stale-rate", set={"latency": ["1ms", "10ms", "100ms"]})
     assert len(experiment.plots) == experiment.report.read_text().count("<figure")
@@ -89,8 +99,8 @@ def test_limits_are_printed_once_and_kept(capsys):
 
 
 def test_warning_of_all_runs_is_given_once():
-    with pytest.warns(QuarryWarning, match="^gamma had no effect") as caught:
-        simulate(SHORT, set={"gamma": 0.5}, repeat=3)
+    with pytest.warns(QuarryWarning, match="rounding errors of the target") as caught:
+        simulate(SHORT, set={"retarget": "quarry", "half_life": "501s"}, repeat=3)
     assert [warning.filename for warning in caught] == [__file__]
 
 
@@ -100,6 +110,7 @@ def test_warning_of_all_runs_is_given_once():
         ("--help", {}, "selfish-mining"),
         (SHORT | {"network": {"latncy": 1}}, {}, r"(?s)^scenario.toml.*unknown key.*network = \{ latncy = 1"),
         (SHORT, {"graph": nx.Graph([(3, 4, {"latency": 5})])}, r"(?s)has no unit.*3,4,5"),
+        (SHORT, {"set": {"gamma": 0.5}}, "`gamma` has no effect"),
         (SHORT, {"repeat": 0}, "--repeat"),
         (SHORT, {"set": {"latency": []}}, "at least one value"),
     ],

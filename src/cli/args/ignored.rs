@@ -1,11 +1,10 @@
-//! Finds the flags that a command line gives to a command, although one of its subcommands runs.
+//! Rejects the flags that a command line gives to a command, although one of its subcommands runs.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
-/// Returns a warning for each flag that has no effect, because a subcommand follows it.
-pub(super) fn warnings(mut command: &Command, mut matches: &ArgMatches) -> Vec<String> {
-    let mut warnings = Vec::new();
+/// Describes the first flag that would have no effect, because a subcommand follows it.
+pub(super) fn find(mut command: &Command, mut matches: &ArgMatches) -> Option<String> {
     while let Some((name, inner)) = matches.subcommand()
         && let Some(subcommand) = command.find_subcommand(name)
     {
@@ -21,23 +20,23 @@ pub(super) fn warnings(mut command: &Command, mut matches: &ArgMatches) -> Vec<S
                 .get_arguments()
                 .any(|arg| arg.get_long() == Some(flag))
             {
-                format!("write it after '{name}'")
+                format!("write it after the word '{name}'")
             } else if name == "run" {
                 "change a scenario with --set KEY=VALUE".to_owned()
             } else {
                 format!("it applies only to `{parent}` without a command")
             };
-            warnings.push(format!("--{flag} has no effect before '{name}'; {remedy}"));
+            return Some(format!("--{flag} has no effect before '{name}'; {remedy}"));
         }
         if name == "run"
             && inner.value_source("chain") == Some(ValueSource::CommandLine)
             && !inner.contains_id("attach")
         {
-            warnings.push("--chain has no effect, because a scenario has its own chain".to_owned());
+            return Some("--chain has no effect, because a scenario has its own chain; change that with --set KEY=VALUE".to_owned());
         }
         (command, matches) = (subcommand, inner);
     }
-    warnings
+    None
 }
 
 /// Whether a subcommand uses this flag of its parent, or rejects it.
@@ -45,7 +44,7 @@ fn is_read_by(subcommand: &str, flag: &str) -> bool {
     match flag {
         "seed" => subcommand == "run",
         "class-name" => !matches!(subcommand, "run" | "attach" | "scenarios" | "node"),
-        _ => matches!(flag, "simulate" | "class"),
+        _ => matches!(flag, "simulate" | "class" | "lessons"),
     }
 }
 
@@ -74,10 +73,9 @@ mod tests {
                     .mut_arg(arg.get_id(), any_value);
                 let words = ["quarry", &flag].into_iter().chain(value).chain([name]);
                 let matches = lenient.try_get_matches_from_mut(words).unwrap();
-                let warned = warnings(&lenient, &matches)
-                    .iter()
-                    .any(|text| text.starts_with(&flag));
-                assert_ne!(warned, is_read_by(name, &flag[2..]), "{flag} {name}");
+                let is_rejected =
+                    find(&lenient, &matches).is_some_and(|text| text.starts_with(&flag));
+                assert_ne!(is_rejected, is_read_by(name, &flag[2..]), "{flag} {name}");
                 pairs += 1;
             }
             pairs += check(subcommand);
@@ -86,18 +84,17 @@ mod tests {
     }
 
     #[test]
-    fn every_flag_before_a_subcommand_is_read_or_reported() {
+    fn every_flag_before_a_subcommand_is_read_or_rejected() {
         assert!(check(&Args::command()) > 400);
     }
 
     #[test]
-    fn global_flags_and_those_of_the_last_command_cause_no_warning() {
+    fn global_flags_and_those_of_the_last_command_are_accepted() {
         for line in [
             "quarry --json network --datadir x link 1 2 --latency 1s",
             "quarry network --seed 7",
         ] {
-            let args = Args::read(line.split(' ').map(Into::into)).unwrap();
-            assert_eq!(args.warnings, [""; 0]);
+            Args::read(line.split(' ').map(Into::into)).unwrap();
         }
     }
 }

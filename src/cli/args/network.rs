@@ -48,7 +48,7 @@ pub(crate) struct NetworkArgs {
 }
 
 /// The flags that `network` and `network attach` share.
-#[derive(Debug, Default, PartialEq, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct LabArgs {
     /// Number of nodes, at most 512, or 100,000 with --simulate [default: 3, or one per hash share]
     #[arg(long, help_heading = NETWORK, visible_alias = "num-nodes", value_name = "N",

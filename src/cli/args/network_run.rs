@@ -64,6 +64,9 @@ pub(crate) struct RunArgs {
     /// Replace earlier results in the output directory
     #[arg(long)]
     pub(crate) overwrite: bool,
+    /// Keep a sweep's finished runs although the program of --strategy or the build of Quarry may have changed
+    #[arg(long, requires = "simulate")]
+    pub(crate) reuse: bool,
     /// Use the running nodes at these addresses, as `network attach` does, instead of new ones
     #[arg(
         long,

@@ -11,7 +11,7 @@ use quarry_sim::scenario::strategy::Program;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-#[derive(Debug, Default, PartialEq, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct StrategyArgs {
     /// Let a program choose the moves of a scenario's node, such as 'selfish=python3 mine.py'. Repeatable
     #[arg(long, value_name = "NODE=COMMAND", requires = "scenario", value_parser = parse_program)]

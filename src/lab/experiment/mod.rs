@@ -3,11 +3,12 @@
 //! | module | purpose |
 //! |---|---|
 //! | `settings`, `ranges`, `finds_file` | what the caller provides |
-//! | `plan`, `size` | the validated runs, and how much they will write |
+//! | `plan`, `checks`, `size` | the validated runs, and how much they will write |
 //! | `runs`, `conclusion` | an experiment from its start to its end |
 //! | `simulated_sweep`, `parallel` | a sweep that runs on several cores, and can continue later |
 //! | `single_run`, `recording`, `scratch`, `cross_check` | one run |
 
+mod checks;
 mod conclusion;
 mod cross_check;
 mod finds_file;
@@ -15,7 +16,6 @@ mod parallel;
 mod plan;
 pub mod ranges;
 mod recording;
-mod remarks;
 mod runs;
 mod scratch;
 mod settings;

@@ -21,7 +21,7 @@ use super::finds_file::FindsFile;
 use super::settings::{MAX_SIMULATED_RUNS, Progress, Request, Settings};
 use super::single_run::run_into;
 use super::size::{self, Extent};
-use super::{ranges, remarks};
+use super::{checks, ranges};
 
 /// Maximum number of runs in one experiment on real nodes.
 const MAX_REAL_RUNS: usize = 1_000;
@@ -74,14 +74,12 @@ impl Plan {
             plan.varies_block_size |= limit(&point) != limit(points.first().unwrap_or(&point));
             points.push(point);
         }
+        plan.check(&points)?;
         if plan.is_simulated() && plan.request.record.is_none() {
             plan.record = size::default_level(|level| plan.bytes(level, 0..plan.runs()));
         }
         plan.total_bytes = plan.bytes(plan.record, 0..plan.runs());
         plan.notes.extend(plan.record_note());
-        if plan.is_simulated() {
-            (plan.notes).extend(remarks::reused_seeds(&points, plan.request.repeat));
-        }
         let swept = plan
             .request
             .values
@@ -95,14 +93,60 @@ impl Plan {
         Ok((plan, sweep))
     }
 
+    /// Fails if the points together would not measure what the request asks for.
+    fn check(&self, points: &[Point]) -> Result<(), LabError> {
+        let Request {
+            programs, backend, ..
+        } = &self.request;
+        checks::settings_take_effect(points, || {
+            Scenario::from_source(&self.source, &[], programs, *backend).ok()
+        })?;
+        checks::topology_stays(points)?;
+        if self.is_simulated() {
+            checks::seeds_differ(points, self.request.repeat)?;
+        }
+        if self.finds.is_some() && points.len() > 1 {
+            let first = self.without_finds(0, 0)?;
+            for combination in 1..points.len() {
+                let other = self.without_finds(combination, 0)?;
+                if let Some(hidden) = first.difference_hidden_by_finds(&other) {
+                    return Err(LabError::invalid(format!(
+                        "--finds replaces {hidden}, which the sweep varies; give --set one value \
+                         for that, or remove --finds"
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if the links or the jitter of a scenario do not fit the random network of some repeat.
+    fn check_repeats(&self, combination: usize, first: &Scenario) -> Result<(), LabError> {
+        let config = &first.config;
+        let names_links = !config.links.is_empty() || !first.steps.is_empty();
+        let needs_latency = config.placement.is_some() && !config.link.jitter.is_zero();
+        if !first.has_random_network || !(names_links || needs_latency) {
+            return Ok(());
+        }
+        for repeat in 1..self.request.repeat as u64 {
+            self.scenario(combination, repeat).map_err(|error| {
+                LabError::invalid(format!(
+                    "the scenario does not fit the random network of seed {}, which --repeat \
+                     reaches: {error}\ngive each link that the scenario names `up = true`, or set \
+                     `topology_seed` to keep one network",
+                    first.config.seed + repeat
+                ))
+            })?;
+        }
+        Ok(())
+    }
+
     /// Validates a combination, and adds its extent.
     fn point(&mut self, combination: usize) -> Result<Point, LabError> {
         let mut scenario = self.scenario(combination, 0)?;
         self.extents.push(Extent::of(&scenario));
         self.inputs.extend(scenario.inputs.files.iter().cloned());
-        if self.notes.is_empty() {
-            self.notes.extend(remarks::earlier_end(&scenario));
-        }
+        self.check_repeats(combination, &scenario)?;
         let (blocks, limit) = (scenario.expected_blocks(), scenario.max_simulated_blocks());
         if self.is_simulated() && blocks > limit {
             return Err(LabError::invalid(format!(
@@ -145,19 +189,26 @@ impl Plan {
     pub(super) fn scenario_of_run(&self, index: usize) -> Result<Scenario, LabError> {
         let combination = index / self.request.repeat;
         let repeat = (index % self.request.repeat) as u64;
-        self.scenario(combination, repeat).or_else(|_| {
-            let mut first = self.scenario(combination, 0)?;
-            first.config.seed += repeat;
-            first.inputs.warnings.push(
-                "this repeat has the network of the first, because the scenario does not fit the \
-                 links of its own seed; give each link that the scenario names `up = true`"
-                    .to_owned(),
-            );
-            Ok(first)
-        })
+        self.scenario(combination, repeat)
     }
 
     fn scenario(&self, combination: usize, repeat: u64) -> Result<Scenario, LabError> {
+        let scenario = self.with_finds(self.without_finds(combination, repeat)?)?;
+        match scenario.doubt() {
+            Some(doubt) => Err(LabError::invalid(doubt)),
+            None => Ok(scenario),
+        }
+    }
+
+    fn with_finds(&self, mut scenario: Scenario) -> Result<Scenario, LabError> {
+        if let Some(finds) = &self.finds {
+            scenario.end_after_finds(finds.count())?;
+            finds.check(&scenario)?;
+        }
+        Ok(scenario)
+    }
+
+    fn without_finds(&self, combination: usize, repeat: u64) -> Result<Scenario, LabError> {
         let overrides = self.overrides(combination);
         let scenario = Scenario::for_repeat(
             &self.source,
@@ -186,11 +237,6 @@ impl Plan {
                 scenario.title = self.file_name();
             }
             scenario.source.name = self.file_name();
-        }
-        if let Some(finds) = &self.finds {
-            scenario.end_after_finds(finds.count())?;
-            let warnings = finds.warnings(&scenario)?;
-            scenario.inputs.warnings.extend(warnings);
         }
         Ok(scenario)
     }

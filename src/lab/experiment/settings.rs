@@ -80,6 +80,8 @@ pub struct Request {
     pub values: Vec<(String, Vec<String>)>,
     /// The programs of `--strategy`.
     pub programs: Vec<GivenProgram>,
+    /// Whether a sweep keeps finished runs of which Quarry cannot know that they are still right.
+    pub reuses_runs: bool,
     pub repeat: usize,
     pub backend: BackendKind,
     /// Without a level, the experiment chooses one.

@@ -8,6 +8,7 @@ use quarry_core::util::format;
 use quarry_sim::error::LabError;
 use quarry_sim::report::directory::run_directory;
 use quarry_sim::report::files::REPORT;
+use quarry_sim::report::reuse::Reuse;
 use quarry_sim::report::status::Status;
 use quarry_sim::report::summary::{Summary, SweepSummary};
 use quarry_sim::report::sweep::Sweep;
@@ -33,15 +34,7 @@ fn run_missing(
     let has_programs = !plan.request.programs.is_empty();
     if !done.is_empty() {
         let all = format::count(done.len() + missing.len(), "run");
-        let remedy = if has_programs {
-            "; after a change to a program, add --overwrite"
-        } else {
-            ""
-        };
-        progress.note(&format!(
-            "{} of {all} had finished already{remedy}",
-            done.len()
-        ));
+        progress.note(&format!("{} of {all} had finished already", done.len()));
     }
     let mut changed = missing
         .iter()
@@ -125,7 +118,10 @@ pub(super) fn run(
     let includes = |index| plan.includes(index);
     let overwrite = settings.overwrite;
     let part = shard.map_or(Part::Whole { overwrite }, |_| Part::Shard(&includes));
-    let (directory, mut finished) = SweepDirectory::open(out, runs, plan.fingerprint(), part)?;
+    let has_programs = !plan.request.programs.is_empty();
+    let reuse = Reuse::new(has_programs, plan.request.reuses_runs);
+    let (directory, mut finished) =
+        SweepDirectory::open(out, runs, plan.fingerprint(), reuse, part)?;
     let was_complete = finished.iter().all(Option::is_some) && directory.has_report();
     let failure = run_missing(plan, &directory, &mut finished, settings, progress);
 
@@ -148,8 +144,9 @@ pub(super) fn run(
             .as_ref()
             .map_or(Status::Interrupted, |_| Status::Error);
         sweep.status = sweep.status.max(status);
+        let flag = if has_programs { " with --reuse" } else { "" };
         error = Some(failure.map_or_else(
-            || format!("interrupted with {done}; run the same command again to continue"),
+            || format!("interrupted with {done}; run the same command again{flag} to continue"),
             |failure| format!("{failure} ({done})"),
         ));
     }

@@ -126,12 +126,10 @@ impl Session {
         let warnings = program
             .scenario
             .iter()
-            .flat_map(|scenario| &scenario.inputs.warnings);
-        materials
-            .notes
-            .iter()
+            .flat_map(|scenario| scenario.inputs.notes());
+        (materials.notes.iter().cloned())
             .chain(warnings)
-            .for_each(|text| note(text));
+            .for_each(|text| note(&text));
         let course = Course::new(
             settings.home,
             program.scenario.clone(),

@@ -93,7 +93,7 @@ impl Materials {
                 self.notes.extend(
                     lesson
                         .inputs
-                        .warnings
+                        .notes()
                         .iter()
                         .map(|text| format!("{}: {text}", path.display())),
                 );

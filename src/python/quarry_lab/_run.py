@@ -38,6 +38,7 @@ def run(
     jobs: int | None = None,
     out: str | os.PathLike[str] | None = None,
     overwrite: bool = False,
+    reuse: bool = False,
     progress: bool = True,
 ) -> Experiment:
     """Runs an experiment, and returns its results. The other arguments are the flags of `quarry network run`.
@@ -58,7 +59,7 @@ def run(
     if isinstance(scenario, Mapping):
         files["scenario.toml"] = scenario_text(scenario)
     values = {"repeat": repeat, "finds": None if finds is None else os.fspath(finds), "record": record, "jobs": jobs}
-    switches = {"simulate": simulate, "write-graph": write_graph, "overwrite": overwrite}
+    switches = {"simulate": simulate, "write-graph": write_graph, "overwrite": overwrite, "reuse": reuse}
     flags = [
         *(f"--{name}={value}" for name, value in values.items() if value is not None),
         *(f"--{name}" for name, is_on in switches.items() if is_on),

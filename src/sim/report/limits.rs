@@ -7,8 +7,8 @@ use super::warnings::has_limited_link;
 use crate::model::action::Action;
 use crate::model::chain::Retargeting;
 use crate::model::config::{BackendKind, Model, Relay, SAMPLED_ARRIVALS};
-use crate::scenario::Scenario;
 use crate::scenario::observations::Observations;
+use crate::scenario::{Effect, Scenario};
 
 /// A real node relays a larger block in compact form.
 const MAX_WHOLE_BLOCK: usize = 1 << 10;
@@ -27,9 +27,12 @@ pub fn limits(scenario: &Scenario, seen: &Observations) -> Vec<Cow<'static, str>
         of_links(scenario, seen),
         of_timeline(scenario),
     ];
+    // An experiment accepts such a setting only in a control, or if a flag has overridden the file.
+    let absences = scenario.inputs.effects.iter().filter_map(Effect::absence);
     all.into_iter()
         .flatten()
         .filter_map(|(applies, text)| applies.then_some(text.into()))
+        .chain(absences.map(|text| format!("The setting {text}.").into()))
         .collect()
 }
 
@@ -91,9 +94,9 @@ fn of_links(scenario: &Scenario, seen: &Observations) -> Vec<Limit> {
             "The intervals hold only for the one random network that topology_seed keeps.",
         ),
         (
-            scenario.inputs.has_built_in_regions,
-            "The built-in regions apply round-trip times one way, as SimBlock does, so they \
-             overstate latencies and stale rates.",
+            scenario.inputs.has_simblock_regions,
+            "SimBlock's regions apply round-trip times one way, so they overstate latencies and \
+             stale rates.",
         ),
         (
             has_bandwidth,

@@ -11,7 +11,7 @@
 //! | `summary`, `terminal` | those results as `summary.json`, and as lines of text |
 //! | `files`, `record_level`, `output`, `run_files`, `sweep_files`, `graph_files`, `plot_files` | the names of the files, and their writers |
 //! | `directory`, `recognition` | the output directory, and the earlier results in it |
-//! | `state`, `sweep_directory` | which runs of a simulated sweep have finished |
+//! | `state`, `reuse`, `sweep_directory` | which runs of a simulated sweep have finished, and may be kept |
 //! | `page`, `run_page`, `sweep_page` | `report.html` |
 //! | `plot`, `axis`, `theory_plot`, `run_plots`, `sweep_plots`, `block_tree` | its figures |
 
@@ -34,6 +34,7 @@ mod plot;
 mod plot_files;
 mod recognition;
 pub mod record_level;
+pub mod reuse;
 pub mod run;
 pub mod run_files;
 mod run_page;

@@ -31,7 +31,7 @@ pub fn digest(bytes: impl AsRef<[u8]>) -> String {
     hex::encode(&Sha256::digest(bytes)[..DIGEST_BYTES])
 }
 
-/// Everything on which the files of a simulated sweep depend. Long parts are digests.
+/// The inputs of a simulated sweep that Quarry can compare. Long parts are digests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprint {
     pub version: String,
@@ -76,6 +76,8 @@ pub(super) enum Finished {
     Run {
         number: usize,
         results: Box<Results>,
+        /// The checksum of the executable that did the run.
+        build: Option<u64>,
     },
     /// The report of a sweep, which covers this many runs.
     Report { runs: usize },

@@ -73,7 +73,7 @@ impl Sweep {
     }
 
     /// Warns of each swept key that has several values with the same simulated blocks, in all their runs.
-    fn keys_without_effect(&self) -> Vec<String> {
+    pub(super) fn own_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         for (index, key) in self.keys.iter().enumerate() {
             let mut checksums: IndexMap<&str, Vec<u64>> = IndexMap::new();
@@ -99,23 +99,6 @@ impl Sweep {
                     same[..same.len().min(MAX_LISTED_VALUES)].join(",")
                 )
             }));
-        }
-        warnings
-    }
-
-    /// The warnings that come from comparing the points.
-    pub(super) fn own_warnings(&self) -> Vec<String> {
-        let mut warnings = self.keys_without_effect();
-        let mut defaults = self
-            .points
-            .iter()
-            .flat_map(|at| &at.scenario.default_topology);
-        if !defaults.all_equal() {
-            warnings.push(
-                "the default topology changes from mesh to random:8 above 16 nodes; set topology \
-                 to compare sizes alone"
-                    .to_owned(),
-            );
         }
         warnings
     }

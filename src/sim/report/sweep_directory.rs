@@ -1,16 +1,20 @@
 //! The output directory of a simulated sweep, which can continue and can have several writers.
 //!
 //! Shards share the lock on the directory, and a whole sweep holds it alone. Each run also locks its
-//! own subdirectory. Results count only if their fingerprint is that of this sweep.
+//! own subdirectory. Results count only if their fingerprint is that of this sweep, and if [`Reuse`]
+//! has no doubt about them.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
+
+use quarry_core::util::format;
 
 use super::directory::{
     OutputDirectory, foreign, lock, run_directories, run_directory, run_number,
 };
 use super::files::STATE;
 use super::recognition::results_in;
+use super::reuse::Reuse;
 use super::run::Results;
 use super::state::{Fingerprint, Finished, Marker, State, Work};
 use super::sweep::Sweep;
@@ -45,6 +49,13 @@ pub enum Part<'a> {
 /// The results of each run, by its index, if it has finished.
 pub type FinishedRuns = Vec<Option<Results>>;
 
+/// The runs of this sweep that a directory holds.
+struct Survey {
+    finished: FinishedRuns,
+    /// Why they may differ from new ones.
+    doubt: Option<&'static str>,
+}
+
 /// A run that this process is writing.
 pub struct Claim {
     pub path: PathBuf,
@@ -56,6 +67,7 @@ pub struct SweepDirectory {
     pub output: OutputDirectory,
     fingerprint: Fingerprint,
     digest: String,
+    reuse: Reuse,
     runs: usize,
     is_staged: bool,
 }
@@ -71,6 +83,7 @@ impl SweepDirectory {
         out: &Path,
         runs: usize,
         fingerprint: Fingerprint,
+        reuse: Reuse,
         part: Part<'_>,
     ) -> Result<(Self, FinishedRuns), LabError> {
         let staging = staging(out, &fingerprint);
@@ -78,14 +91,24 @@ impl SweepDirectory {
             output: OutputDirectory::open(out, runs, matches!(part, Part::Shard(_)))?,
             digest: fingerprint.digest(),
             fingerprint,
+            reuse,
             runs,
             is_staged: false,
         };
         let overwrite = matches!(part, Part::Whole { overwrite: true });
         match directory.survey(part)? {
+            Ok(survey) if !overwrite => {
+                let remedy = match part {
+                    Part::Whole { .. } => "--overwrite to do them again",
+                    Part::Shard(_) => "choose another --out",
+                };
+                return Ok((directory, survey.into_runs(out, remedy)?));
+            }
             // With `--overwrite`, a sweep still continues, but one that is complete starts again.
-            Ok(finished) if !overwrite => return Ok((directory, finished)),
-            Ok(finished) if !staging.is_dir() && !directory.has_report() => {
+            Ok(Survey {
+                finished,
+                doubt: None,
+            }) if !staging.is_dir() && !directory.has_report() => {
                 return Ok((directory, finished));
             }
             Err(conflict) if !overwrite => return Err(conflict.error(part)),
@@ -94,11 +117,11 @@ impl SweepDirectory {
         directory.output.earlier_results()?;
         directory.output.stage_in(staging)?;
         directory.is_staged = true;
-        let finished = directory.survey(part)?;
-        Ok((
-            directory,
-            finished.map_err(|conflict| conflict.error(part))?,
-        ))
+        let survey = directory.survey(part)?;
+        let survey = survey.map_err(|conflict| conflict.error(part))?;
+        let remedy = "delete that directory to do them again";
+        let finished = survey.into_runs(directory.output.path(), remedy)?;
+        Ok((directory, finished))
     }
 
     fn marker(&self, work: Work) -> Marker {
@@ -158,13 +181,13 @@ impl SweepDirectory {
     }
 
     /// Reads the directory without changing it.
-    fn survey(&self, part: Part<'_>) -> Result<Result<FinishedRuns, Conflict>, LabError> {
+    fn survey(&self, part: Part<'_>) -> Result<Result<Survey, Conflict>, LabError> {
         let top = self.output.path();
         let is_own = |index| match part {
             Part::Whole { .. } => true,
             Part::Shard(has) => has(index),
         };
-        let mut finished = vec![None; self.runs];
+        let (mut finished, mut doubt) = (vec![None; self.runs], None);
         let mut conflict = match self.content(top, Work::Report)? {
             Content::Other(conflict) => Some(conflict),
             _ => None,
@@ -189,7 +212,9 @@ impl SweepDirectory {
                     Content::Finished(Finished::Run {
                         number: stated,
                         results,
+                        build,
                     }) if stated == number => {
+                        doubt = doubt.or(self.reuse.doubt(build));
                         finished[number - 1] = Some(*results);
                         None
                     }
@@ -211,7 +236,7 @@ impl SweepDirectory {
             };
             conflict = conflict.or(found);
         }
-        Ok(conflict.map_or(Ok(finished), Err))
+        Ok(conflict.map_or(Ok(Survey { finished, doubt }), Err))
     }
 
     fn difference_in(&self, directory: &Path) -> Option<String> {
@@ -250,8 +275,12 @@ impl SweepDirectory {
 
     /// Marks a run as finished. Its files must be complete.
     pub fn finish(&self, claim: &Claim, results: &Results) -> Result<(), LabError> {
-        let (number, results) = (claim.number, Box::new(results.clone()));
-        let state = State::new(self.fingerprint.clone(), Finished::Run { number, results });
+        let finished = Finished::Run {
+            number: claim.number,
+            results: Box::new(results.clone()),
+            build: self.reuse.build,
+        };
+        let state = State::new(self.fingerprint.clone(), finished);
         self.marker(Work::Run).finish(&claim.path, state)
     }
 
@@ -266,6 +295,20 @@ impl SweepDirectory {
         let runs = sweep.runs().count();
         let state = State::new(self.fingerprint.clone(), Finished::Report { runs });
         marker.finish(top, state)
+    }
+}
+
+impl Survey {
+    /// Fails if the runs in `directory` are in doubt. `remedy` is the alternative to keeping them.
+    fn into_runs(self, directory: &Path, remedy: &str) -> Result<FinishedRuns, LabError> {
+        let Some(doubt) = self.doubt else {
+            return Ok(self.finished);
+        };
+        Err(LabError::invalid(format!(
+            "{} has {} of this sweep, but {doubt}; add --reuse to keep them, or {remedy}",
+            directory.display(),
+            format::count(self.finished.iter().flatten().count(), "finished run")
+        )))
     }
 }
 
@@ -301,7 +344,7 @@ mod tests {
             finds: None,
             record: "blocks".to_owned(),
         };
-        let opened = SweepDirectory::open(out, 2, fingerprint, part);
+        let opened = SweepDirectory::open(out, 2, fingerprint, Reuse::default(), part);
         opened
             .map(|(directory, _)| directory)
             .map_err(|error| error.to_string())

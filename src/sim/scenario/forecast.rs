@@ -47,14 +47,17 @@ impl Scenario {
         (counts.chain(time).reduce(f64::min).unwrap_or(total) + mined).ceil() as u64
     }
 
-    /// The key and the value of a limit in `[end]` that a run will probably reach before its `time`.
-    pub fn limit_before_time(&self) -> Option<(String, u32)> {
-        let in_time = self.end.time?.as_secs_f64() / self.config.block_time?.as_secs_f64();
-        let (metric, limit) = self.end.counts.iter().find(|(metric, limit)| {
-            let blocks = self.blocks_for(*metric, (*limit).into());
-            blocks.is_some_and(|blocks| blocks < in_time)
-        })?;
-        Some((metric.to_string(), *limit))
+    /// The key of each limit in `[end]`, and the blocks after which a run will probably reach it.
+    pub(super) fn limits_in_blocks(&self) -> Vec<(String, f64)> {
+        let counts = self.end.counts.iter().filter_map(|(metric, limit)| {
+            Some((
+                metric.to_string(),
+                self.blocks_for(*metric, (*limit).into())?,
+            ))
+        });
+        let time = (self.end.time.zip(self.config.block_time))
+            .map(|(time, interval)| ("time".to_owned(), time.div_duration_f64(interval)));
+        counts.chain(time).collect()
     }
 
     /// The blocks that it takes for a metric to reach a value, if that can be estimated.

@@ -5,6 +5,7 @@
 //! | `source`, `builtin`, `error` | the text of a scenario, and why it cannot be loaded |
 //! | `file` | reads and validates that text |
 //! | `definition`, `timeline` | the validated scenario and its steps |
+//! | `doubts` | why an experiment rejects a valid scenario |
 //! | `player` | plays the timeline on a back end |
 //! | `lesson`, `wording`, `next_button` | what an audience sees: the captions, and why one is missing |
 //! | `task` | a step that waits for the learner, and each learner's progress |
@@ -19,6 +20,7 @@ pub(super) mod condition;
 pub(super) mod contests;
 pub mod cycles;
 mod definition;
+mod doubts;
 pub(super) mod earnings;
 mod error;
 mod excerpt;
@@ -45,5 +47,5 @@ mod wording;
 pub use builtin::{BUILT_IN, LESSONS, built_in_names};
 pub use definition::Scenario;
 pub use error::ScenarioError;
-pub use file::{GivenProgram, Numbers};
+pub use file::{Effect, GivenProgram, Numbers};
 pub use source::Source;

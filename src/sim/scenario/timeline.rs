@@ -52,7 +52,7 @@ pub(super) struct Caption {
 }
 
 /// A run ends at the first of these limits or, without any, after its last step.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct End {
     pub(super) time: Option<Duration>,
     /// The value that each metric must reach.

@@ -9,7 +9,6 @@ use quarry_sim::model::config::{BackendKind, LabConfig};
 use quarry_sim::model::limits::{check_block_time, check_config};
 
 use super::{start, terminal};
-use crate::cli::args::NetworkArgs;
 use crate::cli::args::network::{AttachArgs, LabArgs};
 use crate::cli::args::network_run::Credentials;
 use crate::cli::context::Context;
@@ -20,30 +19,7 @@ use crate::cli::term::passphrase::rpc_password;
 /// How long `--detach` looks for the nodes. In the foreground there is no limit.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn run(
-    context: &Context,
-    network: &NetworkArgs,
-    args: &AttachArgs,
-    caller: Option<Caller>,
-) -> CliResult {
-    // A variable sets the dashboard's address or host names on both sides of the word.
-    let unused = LabArgs {
-        dashboard_listen: network
-            .lab
-            .dashboard_listen
-            .filter(|_| args.lab.dashboard_listen.is_some()),
-        allow_host: if args.lab.allow_host.is_empty() {
-            Vec::new()
-        } else {
-            network.lab.allow_host.clone()
-        },
-        ..LabArgs::default()
-    };
-    if network.fresh || *network.lab != unused {
-        return Err(CliError::usage(
-            "the flags of `network attach` go after the word 'attach'",
-        ));
-    }
+pub(super) fn run(context: &Context, args: &AttachArgs, caller: Option<Caller>) -> CliResult {
     if args.targets.is_empty() {
         return Err(CliError::usage(
             "no nodes are given; name them as HOST[:PORT], or in QUARRY_ATTACH",

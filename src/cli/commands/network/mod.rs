@@ -40,7 +40,7 @@ pub(super) fn run(context: Context, args: &NetworkArgs, caller: Option<Caller>) 
     }
     match &args.command {
         None => start::run(&context, args, caller),
-        Some(NetworkCommand::Attach(own)) => attach::run(&context, args, own, caller),
+        Some(NetworkCommand::Attach(own)) => attach::run(&context, own, caller),
         Some(NetworkCommand::Node(_)) => up::run_as_child(context),
         Some(NetworkCommand::Run(run)) => scenario::run(context, run, args.lab.seed),
         Some(NetworkCommand::Scenarios { name }) => scenario::list(&context, name.as_deref()),

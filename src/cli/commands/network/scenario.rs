@@ -43,13 +43,13 @@ pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliRes
         .iter()
         .any(|(key, _)| key == "seed" || key == "network.seed");
     match seed.map(i64::try_from) {
-        Some(_) if has_seed => context
-            .out
-            .warn("--seed has no effect, because --set gives the seed"),
+        Some(_) if has_seed => {
+            return Err(CliError::usage(
+                "--seed and --set both give the seed; remove one of them",
+            ));
+        }
         Some(Ok(seed)) => values.push(("network.seed".to_owned(), vec![seed.to_string()])),
-        Some(Err(_)) => context
-            .out
-            .warn("--seed has no effect, because it is 2^63 or more"),
+        Some(Err(_)) => return Err(CliError::usage("--seed must be less than 2^63")),
         None => {}
     }
     let cores = || available_parallelism().map_or(1, NonZeroUsize::get);
@@ -57,6 +57,7 @@ pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliRes
         scenario: args.scenario.clone(),
         values,
         programs: args.strategies.programs(),
+        reuses_runs: args.reuse,
         repeat: args.repeat,
         backend,
         record: args.record,

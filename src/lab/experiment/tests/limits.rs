@@ -24,12 +24,14 @@ fn attacked(keys: &str, more: &str) -> String {
 #[test]
 fn limit_is_stated_only_where_it_applies() {
     assert_eq!(summary("network.latency = '50ms'")["limits"], json!([]));
+    let regions = summary("network.regions = 'internet-2019'");
+    assert!(!regions["limits"].to_string().contains("round-trip"));
     let large = "network.bandwidth = '1gbit'\nmodel.block_size = '1MB'";
     let cut = "step = [{ action = 'cut', groups = [[1]] }]";
     for (text, expected) in [
         ("", &["defaults of [model]"][..]),
         (
-            "network.regions = 'internet-2019'",
+            "network.regions = 'simblock-2019'",
             &["round-trip", "Random network"],
         ),
         (
@@ -46,6 +48,7 @@ fn limit_is_stated_only_where_it_applies() {
             &["looks for no others", "difficulty is fixed", "calibrated"],
         ),
         ("chain.retarget = 'quarry'", &["true timestamps"]),
+        ("model.gamma = 0.5", &["`gamma` has no effect unless"]),
         (
             "step = [{ action = 'pay', from = 1, to = 2, amount = 1 }]",
             &["no coins"],
@@ -117,7 +120,7 @@ fn reorg_rates_that_a_given_gamma_distorts_are_withheld() {
 }
 
 #[test]
-fn setting_that_distorts_a_result_causes_a_warning() {
+fn consequence_of_a_setting_causes_a_warning() {
     for (text, expected) in [
         (
             "chain = { retarget = 'quarry', half_life = '501s' }",
@@ -126,14 +129,6 @@ fn setting_that_distorts_a_result_causes_a_warning() {
         (
             "step = [{ title = 'Change', show = 'coins' }]",
             "will be empty",
-        ),
-        (
-            &attacked("'selfish'", "model = { hop_delay = 0, reaction_delay = 0 }"),
-            "simultaneous",
-        ),
-        (
-            "network = { nodes = 5, topology = 'random:3' }\nstep = [{ action = 'add' }]",
-            "Quartz has one link fewer",
         ),
     ] {
         let warnings = summary(text)["warnings"].to_string();

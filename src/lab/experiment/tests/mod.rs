@@ -5,6 +5,7 @@ mod graphs;
 mod limits;
 mod linked;
 mod model;
+mod refusals;
 mod relay;
 mod reorgs;
 mod retargeting;

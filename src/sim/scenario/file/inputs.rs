@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 
 use quarry_core::util::input::{escape_controls, expand_home, read_text};
 use siphasher::sip::SipHasher13;
+use unicode_normalization::{UnicodeNormalization, is_nfc};
 
 use super::cursor::Cursor;
+use super::effects::Effect;
 use super::numbers::Numbers;
 use crate::scenario::source::Source;
 
@@ -15,13 +17,31 @@ use crate::scenario::source::Source;
 pub struct Inputs {
     /// The path of each file, and a checksum of its text.
     pub files: Vec<(PathBuf, u64)>,
-    /// What the scenario and its files have that may not do what the user intends.
+    /// What a reader of the results should know about the scenario and its files.
     pub warnings: Vec<String>,
+    /// What they leave open, each with its remedy. An experiment does not guess, but a live lab
+    /// plays the scenario, so that a stored lesson still opens.
+    pub(crate) doubts: Vec<String>,
+    /// The settings that depend on others.
+    pub effects: Vec<Effect>,
+    /// The keys of `[end]` whose values come from `--set`.
+    pub(crate) limits_from_flags: Vec<String>,
+    /// Whether a table or the file of nodes gives a node its region.
+    pub(super) names_regions: bool,
     /// The meaning of numbers in the graph's files, and so in a file of finds.
     pub numbers: Numbers,
     /// Whether `topology_seed` keeps one of many random networks.
     pub(crate) keeps_random_network: bool,
-    pub(crate) has_built_in_regions: bool,
+    pub(crate) has_simblock_regions: bool,
+}
+
+impl Inputs {
+    /// What a live lab says about the scenario before it plays it.
+    pub fn notes(&self) -> Vec<String> {
+        let absences = self.effects.iter().filter_map(Effect::absence);
+        let texts = self.warnings.iter().chain(&self.doubts).cloned();
+        texts.chain(absences).collect()
+    }
 }
 
 pub(super) struct InputReader<'a> {
@@ -54,6 +74,10 @@ impl InputReader<'_> {
         self.inputs
             .files
             .push((path, SipHasher13::new().hash(text.as_bytes())));
-        Ok((shown, text))
+        // macOS can store an accent as a character of its own.
+        match text.is_ascii() || is_nfc(&text) {
+            true => Ok((shown, text)),
+            false => Ok((shown, text.nfc().collect())),
+        }
     }
 }

@@ -125,7 +125,7 @@ pub(super) fn topology(
     names: Names<'_>,
     may_rotate: bool,
     backend: BackendKind,
-    warnings: &mut Vec<String>,
+    doubts: &mut Vec<String>,
 ) -> Parsed<Topology> {
     let mut linked: Vec<_> = names.linked().collect();
     let named = match &network.topology {
@@ -145,7 +145,7 @@ pub(super) fn topology(
     let (seed, size) = (network.topology_seed(), linked.len());
     let is_uneven = has_odd_degree(network) && size % 2 == 1;
     if is_uneven && !may_rotate {
-        warnings.push(format!(
+        doubts.push(format!(
             "{} has one link fewer than the other nodes with every seed, because the scenario adds \
              nodes or names links; use an even degree or an even number of nodes",
             names.names[linked[size - 1] - 1]

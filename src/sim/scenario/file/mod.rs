@@ -8,6 +8,7 @@
 //! | `tables`, `values`, `step` | the types that serde reads from the tree |
 //! | `network`, `nodes`, `links`, `model`, `strategies`, `dry_run` | validate those types, and build the configuration and the timeline |
 //! | `inputs`, `matrix`, `graph` | read the CSV files that a scenario can name: latencies, links and nodes |
+//! | `effects` | finds the settings that have no effect without another one |
 //! | `numbers` | says which node a number in those files means |
 //! | `cursor`, `deserializer` | give every error its line and column |
 //! | `schema` | generates `docs/reference/scenario.schema.json` from the same types |
@@ -16,6 +17,7 @@ mod cursor;
 mod deserializer;
 mod document;
 mod dry_run;
+mod effects;
 mod graph;
 mod inputs;
 mod links;
@@ -35,6 +37,7 @@ mod tables;
 mod tests;
 mod values;
 
+pub use effects::Effect;
 pub(super) use inputs::Inputs;
 pub use numbers::Numbers;
 pub(super) use reader::read;

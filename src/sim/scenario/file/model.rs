@@ -102,16 +102,14 @@ pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Pars
 /// Returns a built-in table, or reads a matrix.
 fn table(name: &str, reader: &mut InputReader<'_>, cursor: Cursor<'_>) -> Parsed<Vec<Region>> {
     if let Some(regions) = regions::built_in(name) {
-        reader.inputs.has_built_in_regions = true;
+        reader.inputs.has_simblock_regions = regions::is_simblock(name);
         return Ok(regions);
     }
     let (shown, text) = reader
         .read(name, cursor, MAX_MATRIX_BYTES)
         .map_err(|error| {
-            let [old, new] = regions::built_in_names();
-            cursor.invalid(format!(
-                "expected {old:?}, {new:?} or a CSV file, but {error}"
-            ))
+            let tables = regions::TABLES;
+            cursor.invalid(format!("expected {tables} or a CSV file, but {error}"))
         })?;
     matrix::parse(&text).map_err(|((line, column), message)| {
         cursor.invalid(format!("{shown}, line {line}, column {column}: {message}"))
@@ -131,6 +129,11 @@ fn find(regions: &[Region], name: &str) -> Result<usize, String> {
     })
 }
 
+/// Whether a cell of a file of nodes is meant as a region. `NA` can be North America.
+fn is_region(cell: &str) -> bool {
+    !is_missing(cell) || cell.eq_ignore_ascii_case("NA")
+}
+
 /// Returns the region of each node, if the file has regions.
 pub(super) fn placement(
     file: &File,
@@ -141,7 +144,7 @@ pub(super) fn placement(
 ) -> Parsed<Option<Placement>> {
     let mut rows = nodes.file.iter().flat_map(|file| &file.rows);
     let is_used = !file.region.is_empty()
-        || rows.any(|(_, row)| row.region.as_deref().is_some_and(|name| !is_missing(name)))
+        || rows.any(|(_, row)| row.region.as_deref().is_some_and(is_region))
         || file.node.iter().any(|node| node.region.is_some());
     let Some(name) = file
         .network
@@ -196,21 +199,9 @@ pub(super) fn placement(
             let index = row
                 .region
                 .as_deref()
-                // `NA` can be North America.
-                .filter(|name| !is_missing(name) || find(&regions, name).is_ok())
+                .filter(|name| is_region(name) || find(&regions, name).is_ok())
                 .map(|name| find(&regions, name).map_err(|all| unknown(name, all)));
             given[node - 1] = index.transpose()?;
-        }
-        if file
-            .rows
-            .iter()
-            .any(|(node, row)| row.region.as_deref() == Some("NA") && given[node - 1].is_none())
-        {
-            reader.inputs.warnings.push(
-                "the region NA in the file of nodes was read as a missing value, and not as North \
-                 America, so those nodes got random regions"
-                    .to_owned(),
-            );
         }
     }
     for described in &nodes.tables {
@@ -220,6 +211,7 @@ pub(super) fn placement(
             given[described.indices()].fill(Some(index));
         }
     }
+    reader.inputs.names_regions = given.iter().any(Option::is_some);
     Ok(Some(Placement::new(
         regions,
         &given,

@@ -77,6 +77,7 @@ pub(super) fn validate(
     let mining = network.mining.unwrap_or(true);
     let cursor = cursor.get("links").unwrap_or(cursor.at("topology"));
     let (topology, links) = if let Some(list) = link_file {
+        list.check_weights(network.latency.is_some() || placement.is_some())?;
         let mut links = list.links(
             names.names,
             |node| names.check_linked(node),
@@ -85,20 +86,9 @@ pub(super) fn validate(
         )?;
         reader
             .inputs
-            .warnings
-            .extend(link_warnings(&links, file, root, placement.is_some()));
-        reader.inputs.has_built_in_regions &= links.iter().any(|(_, link)| link.latency.is_none());
-        let mut tables = nodes.tables.iter().map(|described| described.table);
-        if tables
-            .any(|node| node.strategy.is_some() && node.linked.is_none() && node.peers.is_none())
-            && attackers.iter().any(|role| !role.is_linked)
-        {
-            reader.inputs.warnings.push(
-                "an attacker is outside the graph, and reaches every node at once; give it the \
-                 name of a node and `linked = true`, or confirm this with `linked = false`"
-                    .to_owned(),
-            );
-        }
+            .doubts
+            .extend(missing_latency(&links, file, root, placement.is_some()));
+        reader.inputs.has_simblock_regions &= links.iter().any(|(_, link)| link.latency.is_none());
         let edges = links.iter().map(|(edge, _)| *edge).collect();
         links.retain(|(_, settings)| *settings != LinkSettings::default());
         (Topology::Edges(edges), links)
@@ -110,7 +100,7 @@ pub(super) fn validate(
                 names,
                 may_rotate && !links::adds_nodes(root),
                 backend,
-                &mut reader.inputs.warnings,
+                &mut reader.inputs.doubts,
             )?,
             Vec::new(),
         )
@@ -151,73 +141,85 @@ pub(super) fn validate(
                 .to_owned(),
         );
     }
-    inputs.warnings.extend(inputs.numbers.warning(
+    inputs.doubts.extend(inputs.numbers.doubt(
         root,
         programs.iter().map(|(node, _)| node),
         names.names,
     ));
     inputs.warnings.extend(config.chain.half_life_warning());
+    let is_placed = network.links.is_some()
+        || config.placement.is_some()
+        || !config.model.bandwidths.is_empty();
+    let is_decided = |role: &Role| {
+        let described = nodes.tables.iter().find(|it| it.nodes.contains(&role.node));
+        described.is_some_and(|it| it.table.linked.is_some() || it.table.peers.is_some())
+    };
+    if let Some(role) = attackers.iter().find(|role| is_placed && !is_decided(role)) {
+        inputs.doubts.push(format!(
+            "the attacker {} would be outside the network's graph, regions and bandwidths, and \
+             reach every node at once; in its [[node]] table, confirm this with `linked = false`, \
+             or simulate it as one of the network's nodes with `linked = true`",
+            names.names[role.node - 1]
+        ));
+    }
+    inputs
+        .doubts
+        .extend(unusable_delays(&config, &desired, &attackers));
     Ok((config, desired, attackers))
 }
 
-/// Warns if the file overrides a setting on all its links, or if some links get no latency at all.
-fn link_warnings(
+/// Finds delays with which the network would not behave as they suggest.
+fn unusable_delays(
+    config: &LabConfig,
+    desired: &DesiredState,
+    attackers: &[Role],
+) -> Option<String> {
+    let (model, mut shapes) = (&config.model, desired.links.values().map(|link| link.shape));
+    if shapes.clone().any(|shape| shape.jitter > shape.latency) {
+        return Some(
+            "the jitter of a link exceeds its latency, which would raise the mean delay, because no \
+             delay is negative; lower `jitter`, or raise `latency`"
+                .to_owned(),
+        );
+    }
+    let has_open_ties = attackers.iter().any(|role| !role.kind.is_race())
+        && model.known_gamma().is_none()
+        && config.backend == BackendKind::Simulator;
+    let is_instant = model.reaction.is_zero() && model.hop.is_zero() && model.bandwidths.is_empty();
+    (has_open_ties && is_instant && shapes.any(|shape| shape == LinkShape::default())).then(|| {
+        "without any delay, the order of simultaneous messages would decide the ties, which says \
+         nothing about a real network; set `gamma` or a latency"
+            .to_owned()
+    })
+}
+
+/// Finds the links without a latency beside those to which the file gives one.
+fn missing_latency(
     links: &[(Edge, LinkSettings)],
     file: &File,
     root: Cursor<'_>,
     has_regions: bool,
-) -> Vec<String> {
-    let network = &file.network;
-    let count = |is_blank: fn(&LinkSettings) -> bool| {
-        links.iter().filter(|(_, link)| is_blank(link)).count()
-    };
-    let blanks = count(|link| link.latency.is_none());
-    let [has_latency, has_jitter] = [network.latency, network.jitter]
-        .map(|delay| delay.is_some_and(|delay| !delay.0.is_zero()));
-    let has_bandwidth = network.bandwidth.is_some_and(|bits| bits.0.is_some());
-    let mut warnings = Vec::new();
-    for (key, other, is_set, blanks) in [
-        ("latency", "the regions", has_regions, blanks),
-        ("latency", "[network]", has_latency, blanks),
-        (
-            "jitter",
-            "[network]",
-            has_jitter,
-            count(|link| link.jitter.is_none()),
-        ),
-        (
-            "bandwidth",
-            "[network]",
-            has_bandwidth,
-            count(|link| link.bandwidth.is_none()),
-        ),
-    ] {
-        if is_set && blanks == 0 {
-            warnings.push(format!(
-                "the file gives each of its links a {key}, which replaces that of {other}"
-            ));
-        }
-    }
+) -> Option<String> {
+    let blanks = links
+        .iter()
+        .filter(|(_, link)| link.latency.is_none())
+        .count();
     let adds_links = links::adds_nodes(root)
         || file
             .link
             .iter()
             .any(|link| link.up == Some(true) && link.latency.is_none());
-    if (blanks > 0 || adds_links)
-        && blanks < links.len()
-        && network.latency.is_none()
-        && !has_regions
-    {
+    let has_default = file.network.latency.is_some() || has_regions;
+    ((blanks > 0 || adds_links) && blanks < links.len() && !has_default).then(|| {
         let which = match blanks {
             0 => "the links that the scenario adds".to_owned(),
             _ => format::count(blanks, "link"),
         };
-        warnings.push(format!(
-            "the file of links has no latency for {which}, so that is 0; set `latency` \
-             in [network] for them"
-        ));
-    }
-    warnings
+        format!(
+            "the file of links has no latency for {which}; set `latency` in [network] for them, \
+             even if it is 0"
+        )
+    })
 }
 
 /// Reads the file of `links`. If it comes from `--set`, it replaces the scenario's own topology.

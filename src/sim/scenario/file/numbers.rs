@@ -32,8 +32,8 @@ impl Numbers {
         }
     }
 
-    /// Warns if the scenario has a number that is another node in its graph files.
-    pub(super) fn warning<'a>(
+    /// Finds a number in the scenario that is another node in its graph files.
+    pub(super) fn doubt<'a>(
         self,
         root: Cursor<'_>,
         of_flags: impl Iterator<Item = &'a NodeRef>,

@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 
 use super::cursor::{Cursor, Parsed, Problem};
 use super::deserializer::deserialize;
+use super::effects::{Links, Parts};
 use super::inputs::{InputReader, Inputs};
 use super::parameters::{self, Override};
 use super::strategies::{GivenProgram, PROGRAM_OFFSET};
@@ -84,17 +85,35 @@ fn parse(
         };
         let (mut config, desired, attackers) =
             network::validate(&file, root, &mut reader, programs, backend, may_rotate)?;
+        let shapes = Links::of(&desired);
         let timeline = dry_run::validate(&file, root, &mut config, desired, &attackers)?;
         reader.inputs.warnings.extend(timeline.empty_picture());
-        Ok((config, attackers, timeline, reader.inputs))
+        Ok((config, attackers, timeline, shapes, reader))
     };
-    let (config, attackers, timeline, mut inputs) = match validate(true) {
+    let (config, attackers, timeline, shapes, reader) = match validate(true) {
         // A file for 0.3.0 can name a link that the topology has only without the rotation.
         Err(_) if links::has_odd_degree(&file.network) => validate(false),
         result => result,
     }?;
     let linked = config.nodes.len() - attackers.len() + config.model.linked_attackers.len();
     let is_random = links::is_random(&file.network, &config, linked);
+    let parts = Parts {
+        file: &file,
+        root,
+        config: &config,
+        attackers: &attackers,
+        steps: &timeline.steps,
+        links: shapes,
+        is_random,
+        names_regions: reader.inputs.names_regions,
+    };
+    let limits = root.get("end").map(Cursor::entries).unwrap_or_default();
+    let limits = limits.into_iter().filter(|limit| reader.is_flag(*limit));
+    let mut inputs = Inputs {
+        effects: parts.effects(|value| reader.is_flag(value)),
+        limits_from_flags: limits.map(|limit| limit.key.to_owned()).collect(),
+        ..reader.inputs
+    };
     inputs.keeps_random_network = is_random && file.network.topology_seed.is_some();
     if file.network.links.is_some()
         && file.node.is_empty()

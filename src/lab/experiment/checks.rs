@@ -1,0 +1,62 @@
+//! Rejects an experiment whose points, taken together, would not measure what its input asks for.
+
+use std::cell::LazyCell;
+
+use itertools::Itertools;
+use quarry_sim::error::LabError;
+use quarry_sim::report::sweep::Point;
+use quarry_sim::scenario::{Effect, Scenario};
+
+fn has_effect(scenario: &Scenario, key: &str) -> bool {
+    let mut effects = scenario.inputs.effects.iter();
+    effects.any(|effect| effect.key == key && effect.absence().is_none())
+}
+
+/// Fails if a setting has no effect in any point. The other points of a sweep are its controls.
+///
+/// A value of the file may lose its effect through `--set`, because a flag overrides the file.
+/// `without_flags` loads the scenario that shows this.
+pub(super) fn settings_take_effect(
+    points: &[Point],
+    without_flags: impl FnOnce() -> Option<Scenario>,
+) -> Result<(), LabError> {
+    let without_flags = LazyCell::new(without_flags);
+    let scenarios = || points.iter().map(|point| &point.scenario);
+    let is_ignored = |effect: &&Effect| {
+        let applies = |scenario: &Scenario| has_effect(scenario, effect.key);
+        !scenarios().any(applies) && (effect.is_flag || !without_flags.iter().any(applies))
+    };
+    let effects = scenarios().flat_map(|scenario| &scenario.inputs.effects);
+    let ignored = effects.unique_by(|effect| effect.key).find(is_ignored);
+    match ignored.and_then(Effect::absence) {
+        Some(text) => Err(LabError::invalid(format!(
+            "{text}; change that, or remove the setting"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Fails if the number of nodes would change the topology too.
+pub(super) fn topology_stays(points: &[Point]) -> Result<(), LabError> {
+    let mut defaults = points.iter().flat_map(|at| &at.scenario.default_topology);
+    if defaults.all_equal() {
+        return Ok(());
+    }
+    Err(LabError::invalid(
+        "the default topology would change along the sweep, from mesh to random:8 above 16 nodes; \
+         choose one, as with --set topology=mesh",
+    ))
+}
+
+/// Fails if the repeats of one swept seed would use other swept seeds.
+pub(super) fn seeds_differ(points: &[Point], repeat: usize) -> Result<(), LabError> {
+    let seeds = points.iter().map(|point| point.scenario.config.seed);
+    let mut pairs = seeds.sorted_unstable().tuple_windows();
+    match pairs.find(|(low, high)| (1..repeat as u64).contains(&(high - low))) {
+        Some((low, high)) => Err(LabError::invalid(format!(
+            "each repeat adds 1 to the seed, so a repeat of seed {low} would be the same run as \
+             seed {high}; use either --repeat or several seeds"
+        ))),
+        None => Ok(()),
+    }
+}

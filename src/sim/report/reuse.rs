@@ -1,0 +1,55 @@
+//! Decides whether a sweep may keep the runs that an earlier command has finished.
+//!
+//! A fingerprint covers what Quarry can compare. This module covers what it cannot.
+
+use std::env;
+use std::fs::File;
+use std::hash::Hasher;
+use std::io::{BufRead, BufReader};
+
+use siphasher::sip::SipHasher13;
+
+/// What a sweep knows about the things that its fingerprint leaves out.
+#[derive(Debug, Clone, Default)]
+pub struct Reuse {
+    /// A checksum of the executable. Builds with uncommitted changes have the same version.
+    pub(super) build: Option<u64>,
+    /// Whether a strategy is a program, which can read any file.
+    pub(super) has_programs: bool,
+    /// Whether the user has confirmed that these give the same results as before.
+    pub(super) is_confirmed: bool,
+}
+
+impl Reuse {
+    pub fn new(has_programs: bool, is_confirmed: bool) -> Self {
+        Self {
+            build: executable_checksum(),
+            has_programs,
+            is_confirmed,
+        }
+    }
+
+    /// Says why a run that `build` has finished may differ from a new one.
+    pub(super) fn doubt(&self, build: Option<u64>) -> Option<&'static str> {
+        if self.is_confirmed {
+            None
+        } else if self.has_programs {
+            Some("Quarry cannot know whether the program of --strategy has changed since")
+        } else if build.is_none() || build != self.build {
+            Some("another build of this version of Quarry may give other results")
+        } else {
+            None
+        }
+    }
+}
+
+fn executable_checksum() -> Option<u64> {
+    let file = File::open(env::current_exe().ok()?).ok()?;
+    let (mut reader, mut hasher) = (BufReader::with_capacity(1 << 16, file), SipHasher13::new());
+    while let bytes @ [_, ..] = reader.fill_buf().ok()? {
+        hasher.write(bytes);
+        let length = bytes.len();
+        reader.consume(length);
+    }
+    Some(hasher.finish())
+}
