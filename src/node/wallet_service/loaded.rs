@@ -215,7 +215,7 @@ impl LoadedWallet {
     ) -> Result<T, Error> {
         let mut reporter = state.reporter.take();
         let result = state.with(&self.inner.path, context, |open| {
-            let reporter = reporter.get_or_insert_with(|| Reporter::new(open, start));
+            let reporter = reporter.get_or_insert_with(|| Reporter::new(context, open, start));
             let before = reporter.changes.position();
             events.extend(reporter.update(context, open, self.name()));
             if reporter.changes.position() != before {

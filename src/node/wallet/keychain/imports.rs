@@ -218,6 +218,20 @@ impl Wallet {
         known.next().is_none().then_some(since)
     }
 
+    /// Returns the number of imported descriptors. None is ever removed.
+    pub(crate) const fn import_count(&self) -> usize {
+        self.file.imports.len()
+    }
+
+    /// Returns the addresses of the descriptors that were imported after the first `count`.
+    pub(crate) fn imported_after(&self, count: usize) -> impl Iterator<Item = PubkeyHash> {
+        let imports = self.file.imports.iter().enumerate().skip(count);
+        imports.flat_map(move |(import, record)| {
+            (record.first..record.end)
+                .filter_map(move |index| self.address_index.of_import(import, index))
+        })
+    }
+
     /// Runs gap-limit discovery on a coin type's imported ranges: reveals each up to its last used
     /// address, stopping after [`GAP_LIMIT`] consecutive unused ones. One call replaces repeated
     /// rounds of rescanning and [`mark_used`](Self::mark_used).

@@ -11,7 +11,7 @@ use quarry_core::primitives::{Txid, sha256, unix_now};
 
 use super::cursor::{Cursor, HistoryEnd, LogPosition, Since};
 use crate::wallet::{TxStatus, WalletTx};
-use crate::wallet_service::active_chain::{SETTLED_DEPTH, last_active};
+use crate::wallet_service::active_chain::{SETTLED_DEPTH, is_used_up_to, last_active};
 use crate::wallet_service::{Error, OpenWallet, WalletContext};
 
 /// The number of confirmed payments after which a list ends with its block. With more, a new client
@@ -81,6 +81,7 @@ impl ChangeLog {
         let mut next = Cursor {
             block: store.tip(),
             confirmations,
+            imports: open.wallet.import_count(),
             history: self.synced_history(open)?,
             position: self.position,
         };
@@ -108,7 +109,12 @@ impl ChangeLog {
             .rev()
             .partition(|tx| tx.place == TxStatus::Mempool);
 
-        let cursor = cursor.filter(|it| it.confirmations >= confirmations);
+        let cursor = match cursor {
+            Some(it) if it.confirmations < confirmations || has_used_import(context, open, it)? => {
+                None
+            }
+            cursor => cursor,
+        };
         let fork = cursor
             .map_or(0, |it| self.fork(context, it))
             .min(store.tip().1);
@@ -172,6 +178,17 @@ fn history_end(open: &OpenWallet<'_>, length: u64) -> Result<HistoryEnd, Error> 
     let hash = sha256(&[&mark.digest[..], open.chain.as_bytes()].concat());
     let digest = u64::from_be_bytes(std::array::from_fn(|at| hash[at]));
     Ok(HistoryEnd { length, digest })
+}
+
+/// Whether an address that was imported since a cursor can add to the payments that the cursor includes.
+fn has_used_import(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    cursor: &Cursor,
+) -> Result<bool, Error> {
+    let imported = open.wallet.imported_after(cursor.imports);
+    let are_used = imported.map(|hash| is_used_up_to(context.reader(), &hash, cursor.block.1));
+    are_used.process_results(|mut each| each.contains(&true))
 }
 
 /// Returns the payments below `height` that a rescan has found since a cursor.

@@ -13,6 +13,8 @@ pub(crate) struct Cursor {
     pub(super) block: (BlockHash, u32),
     /// The number up to which it has heard of confirmations.
     pub(super) confirmations: u32,
+    /// The number of imported descriptors.
+    pub(super) imports: usize,
     pub(super) history: HistoryEnd,
     pub(super) position: LogPosition,
 }
@@ -49,10 +51,20 @@ impl Since {
             "now" => return Some(Self::Now),
             text => text.split('-'),
         };
-        let [height, hash, confirmations, length, digest, log, change] = fields.collect_array()?;
+        let [
+            height,
+            hash,
+            confirmations,
+            imports,
+            length,
+            digest,
+            log,
+            change,
+        ] = fields.collect_array()?;
         Some(Self::Cursor(Cursor {
             block: (hash.parse().ok()?, height.parse().ok()?),
             confirmations: confirmations.parse().ok()?,
+            imports: imports.parse().ok()?,
             history: HistoryEnd {
                 length: length.parse().ok()?,
                 digest: u64::from_str_radix(digest, 16).ok()?,
@@ -67,12 +79,13 @@ impl Since {
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ((hash, height), confirmations) = (self.block, self.confirmations);
+        let ((hash, height), confirmations, imports) =
+            (self.block, self.confirmations, self.imports);
         let HistoryEnd { length, digest } = self.history;
         let LogPosition { log, change } = self.position;
         write!(
             f,
-            "{height}-{hash}-{confirmations}-{length}-{digest:x}-{log:x}-{change}"
+            "{height}-{hash}-{confirmations}-{imports}-{length}-{digest:x}-{log:x}-{change}"
         )
     }
 }
@@ -83,10 +96,11 @@ mod tests {
 
     #[test]
     fn stored_cursor_keeps_its_meaning() {
-        let text = format!("12-{}-3-4096-ab-cd-7", "11".repeat(32));
+        let text = format!("12-{}-3-2-4096-ab-cd-7", "11".repeat(32));
         let cursor = Cursor {
             block: (BlockHash::from_bytes([0x11; 32]), 12),
             confirmations: 3,
+            imports: 2,
             history: HistoryEnd {
                 length: 4096,
                 digest: 0xab,

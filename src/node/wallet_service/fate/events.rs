@@ -11,6 +11,8 @@ use quarry_core::util::format::count;
 use quarry_core::util::log;
 
 use super::{ChangeLog, Direction, Effect, Fate, PaymentState};
+use crate::chain::ChainReader;
+use crate::storage::BodyState;
 use crate::wallet::{MissingAncestor, TxStatus, TxStore, WalletTx};
 use crate::wallet_service::active_chain::last_active;
 use crate::wallet_service::{OpenWallet, WalletContext};
@@ -74,7 +76,7 @@ impl Known {
 #[derive(Debug)]
 pub(crate) struct Reporter {
     tip: (BlockHash, u32),
-    /// The greatest height so far. Below it, a reorg may still be connecting its blocks.
+    /// The greatest height of any branch so far. Below it, a reorg may still be connecting its blocks.
     highest: u32,
     /// The unconfirmed transactions at the last sync, or `None` before the first.
     known: Option<HashMap<Txid, Known>>,
@@ -88,13 +90,17 @@ pub(crate) struct Reporter {
 
 impl Reporter {
     /// Starts to report the confirmations above the block `tip`.
-    pub(crate) fn new(open: &OpenWallet<'_>, tip: (BlockHash, u32)) -> Self {
+    pub(crate) fn new(
+        context: &WalletContext,
+        open: &OpenWallet<'_>,
+        tip: (BlockHash, u32),
+    ) -> Self {
         let path = open.index.path().with_extension("lost");
         // Without the file, the losses are only reported again.
         let lost = serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
         Self {
             tip,
-            highest: tip.1,
+            highest: highest_stored(context.reader(), tip.1),
             known: None,
             changes: ChangeLog::new(),
             rollbacks: 0,
@@ -247,6 +253,22 @@ impl Reporter {
             was: was_lost.or(was_confirmed.then_some(PaymentState::Confirmed)),
         }
     }
+}
+
+/// Returns the height of the highest stored block, which an `invalidateblock` can leave above the tip.
+fn highest_stored(reader: &ChainReader, tip: u32) -> u32 {
+    let higher = reader
+        .side_headers(tip.saturating_add(1)..u32::MAX)
+        .into_iter()
+        .flatten()
+        .flatten();
+    // A download in progress may have millions of headers.
+    let stored = higher.take_while(|(_, hash)| {
+        reader
+            .header_info(hash)
+            .is_some_and(|it| it.state != BodyState::HeaderOnly)
+    });
+    stored.last().map_or(tip, |(height, _)| height)
 }
 
 /// Returns the transactions whose fates may differ from the `known` ones. Dead transactions accumulate,

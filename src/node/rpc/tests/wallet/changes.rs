@@ -148,19 +148,45 @@ fn client_that_was_away_hears_of_a_loss_and_of_its_return() {
 }
 
 #[test]
-fn rescan_reports_payments_far_below_the_cursor() {
+fn import_reports_payments_far_below_the_cursor() {
     let (node, _) = node_and_shop();
-    let address = node.wallet_call("", "getnewaddress", json!([]));
-    pay(&node, address.as_str().unwrap(), 4);
+    let [first, second, unused] =
+        [(); 3].map(|()| node.wallet_call("", "getnewaddress", json!([])));
+    let amounts = json!({ first.as_str().unwrap(): 4, second.as_str().unwrap(): 1 });
+    node.wallet_call("", "sendmany", json!(["", amounts]));
     node.mine_elsewhere(110);
     node.call("createwallet", json!(["watch", true]));
     let mut follower = Follower::new("watch", 1);
     assert!(follower.poll(&node).is_empty());
-    node.wallet_call("watch", "importaddress", json!([address]));
-    assert_eq!(follower.poll(&node), ["4 confirmed 110"]);
+    for (address, expected) in [
+        (first, &["4 confirmed 110"][..]),
+        (second, &["5 confirmed 110"]),
+        (unused, &[]),
+    ] {
+        node.wallet_call("watch", "importaddress", json!([address]));
+        assert_eq!(follower.poll(&node), expected);
+    }
     // A restart does not repeat what is settled.
     node.reload("watch");
     assert!(follower.poll(&node).is_empty());
+}
+
+#[test]
+fn loss_ends_when_its_reward_returns_without_a_rollback() {
+    let node = Node::like_dev();
+    node.mine_to_wallet("", 1);
+    let block = node.call("getbestblockhash", json!([]));
+    let txid = pay(&node, &node.open_shop(), 5);
+    let mut follower = Follower::new("shop", 1);
+    assert_eq!(follower.poll(&node), ["5 pending 0"]);
+    node.call("invalidateblock", json!([block]));
+    assert!(node.state_of("", &txid).starts_with("lost"));
+    // The sender would broadcast the payment again.
+    node.call("unloadwallet", json!([""]));
+    node.reload("shop");
+    assert_eq!(follower.poll(&node), ["5 lost 0"]);
+    node.call("reconsiderblock", json!([block]));
+    assert_eq!(follower.poll(&node), ["5 dropped 0"]);
 }
 
 #[test]
