@@ -355,6 +355,22 @@ fn stuck_node_is_named_with_its_reason_until_it_follows_again() {
 }
 
 #[test]
+fn heal_names_every_node_behind_a_stuck_or_stopped_relay() {
+    let lab = Lab::start("--no-mine --nodes 4 --topology line");
+    for words in ["mine 1 2", "wait"] {
+        lab.ok(words);
+    }
+    let block = lab.rpc(2, "getbestblockhash");
+    lab.rpc(2, &format!("invalidateblock {}", block.as_str().unwrap()));
+    lab.ok("mine 1 2");
+    lab.run("heal")
+        .fails(1, &["nodes 2-4 stay apart", "node 2 reports invalid_chain"]);
+    lab.ok("stop 2");
+    lab.run("heal")
+        .fails(1, &["node 1 stays apart", "node 2 is not running"]);
+}
+
+#[test]
 fn heal_returns_although_new_blocks_are_always_on_their_way() {
     let lab = Lab::start("--hash-shares 100,0 --block-time 100ms --latency 1s --traffic 0");
     let healed = lab.ok("heal");

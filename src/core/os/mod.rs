@@ -1,5 +1,5 @@
 //! Operating system helpers: atomic file writes, private directories, the file modes of Kubernetes
-//! pods, thread priorities, signals, processes, file locks, inherited descriptors and network
+//! pods, thread priorities, signals, processes, file locks, inherited descriptors, sockets and network
 //! interfaces. All code that differs between Linux and macOS is here.
 
 pub mod descriptors;
@@ -10,4 +10,5 @@ pub mod pod;
 pub mod process;
 pub mod removal;
 pub mod signals;
+pub mod sockets;
 pub mod threads;

@@ -10,7 +10,7 @@ use axum::extract::Request;
 use axum::http::Version;
 use axum::http::header::HOST;
 use quarry_node::http;
-use quarry_node::network::Condition;
+use quarry_node::rpc::results::Condition;
 use quarry_sim::model::condition::NodeCondition;
 use quarry_sim::model::event::{Event, NodeState, Record};
 use quarry_sim::model::status::{Status, explorer_url};

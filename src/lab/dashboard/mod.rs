@@ -12,6 +12,7 @@ mod client;
 mod events;
 mod explorers;
 mod metrics;
+mod open;
 mod parameters;
 mod privacy;
 pub(crate) mod replay;
@@ -22,6 +23,6 @@ mod site;
 mod ticket;
 
 pub use client::Client;
-pub use server::Access;
 pub(crate) use server::Dashboard;
+pub use site::Access;
 pub use ticket::Ticket;

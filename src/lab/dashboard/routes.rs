@@ -23,7 +23,7 @@ use quarry_sim::model::details::Query;
 use super::audience::Audience;
 use super::response::{busy, error, read_json};
 use super::site::Site;
-use super::{class, events, explorers, metrics, parameters, privacy, replay, ticket};
+use super::{class, events, explorers, metrics, open, parameters, privacy, replay};
 use crate::class::Reason;
 
 /// Maximum size of an action in bytes.
@@ -96,7 +96,7 @@ fn public_routes() -> Router<Arc<Site>> {
         .route("/api/languages", get(languages))
         .route("/api/languages/{code}", get(language))
         .route("/api/class/join", post(class::join))
-        .route("/open/{ticket}", get(ticket::open))
+        .route("/open/{ticket}", get(open::open))
 }
 
 /// Leads to the students' page from its address as a phone's keyboard types it.

@@ -14,8 +14,8 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::routes::router;
-use super::site::Site;
-use super::ticket::Ticket;
+use super::site::{Access, Site};
+use super::ticket::random_token;
 use crate::class::Class;
 use crate::directory::{Endpoint, Lab, reachable};
 
@@ -25,25 +25,6 @@ const DEFAULT_PORT: u16 = 7660;
 const MAX_CONNECTIONS: usize = 512;
 /// What each seat of a class adds to that: a page's requests in flight, and its join.
 const CONNECTIONS_PER_STUDENT: usize = 8;
-
-/// Who may use a dashboard.
-#[derive(Clone, Default)]
-pub struct Access {
-    /// The token that enables the controls. The default is a random one.
-    pub token: Option<String>,
-    /// The host names that are accepted besides `localhost` and IP addresses.
-    pub hosts: Vec<String>,
-    /// With this, a browser can fetch the token.
-    pub ticket: Ticket,
-}
-
-pub(super) fn random_token() -> Result<String, LabError> {
-    let mut token = [0; 16];
-    getrandom::fill(&mut token)
-        .map_err(io::Error::other)
-        .map_err(LabError::io("generate a token"))?;
-    Ok(hex::encode(token))
-}
 
 /// The running server. It stops with the lab.
 pub(crate) struct Dashboard {

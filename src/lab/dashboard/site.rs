@@ -19,7 +19,6 @@ use tokio::time::sleep;
 use super::addresses::AddressLimits;
 use super::audience::Audience;
 use super::response::{busy, error};
-use super::server::Access;
 use super::ticket::Ticket;
 use crate::class::Class;
 use crate::directory::{Endpoint, Lab};
@@ -60,6 +59,17 @@ impl Capacity {
             queries: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),
         }
     }
+}
+
+/// Who may use a dashboard.
+#[derive(Clone, Default)]
+pub struct Access {
+    /// The token that enables the controls. The default is a random one.
+    pub token: Option<String>,
+    /// The host names that are accepted besides `localhost` and IP addresses.
+    pub hosts: Vec<String>,
+    /// With this, a browser can fetch the token.
+    pub ticket: Ticket,
 }
 
 /// State shared by all request handlers.

@@ -19,7 +19,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
 use super::attach::running_node::RunningNode;
-use super::diagnosis::Onsets;
+use super::onsets::Onsets;
 use crate::directory::reachable;
 
 /// Timeout of an RPC call, so that a frozen node cannot block the lab.

@@ -1,17 +1,14 @@
-//! Logs what each node says of itself: its version and its conditions.
+//! Logs each node's conditions.
 //!
 //! The node alone decides its conditions. The lab only leaves out those that it has caused on
 //! purpose, whose remedies would undo the user's action, and those that have ended already.
 
-use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use quarry_core::util::sync::lock;
-use quarry_node::network::Condition;
-use quarry_node::rpc::results::{GetBlockchainInfo, GetNetworkInfo};
+use quarry_node::rpc::results::{Condition, GetBlockchainInfo};
 use quarry_sim::model::condition::NodeCondition;
 use quarry_sim::model::event::Event;
-use quarry_sim::model::log::Log;
 use serde_json::json;
 
 use super::client::NodeClient;
@@ -25,21 +22,6 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const INTERVAL_PER_NODE: Duration = Duration::from_millis(30);
 /// Timeout of one call. A frozen node delays the next round by this much.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// A shorter condition is not logged, so that an ordinary start or reconnection shows none.
-const MIN_AGE: Duration = Duration::from_millis(1500);
-
-/// When the lab first saw each of a node's present conditions, by name.
-#[derive(Default)]
-pub(super) struct Onsets(HashMap<String, Instant>);
-
-impl Onsets {
-    /// Records the present conditions, and keeps those that have lasted.
-    fn retain_lasting(&mut self, conditions: &mut Vec<NodeCondition>, now: Instant) {
-        self.0
-            .retain(|name, _| conditions.iter().any(|it| it.name == *name));
-        conditions.retain(|it| now - *self.0.entry(it.name.clone()).or_insert(now) >= MIN_AGE);
-    }
-}
 
 /// What the lab knows about a node's surroundings.
 #[derive(Clone, Copy)]
@@ -105,16 +87,6 @@ pub(super) fn query(reconciler: &Reconciler, client: &NodeClient) -> Option<Vec<
     Some(unexplained(reconciler, client.number, &chain.conditions))
 }
 
-/// Logs the version of a node that is coming up. The conditions of its earlier run end.
-pub(super) fn log_version(log: &Log, client: &NodeClient) {
-    let info = client.get::<GetNetworkInfo>("getnetworkinfo", json!([]));
-    log.push(Event::Diagnosis {
-        node: client.number,
-        version: info.ok().and_then(|info| info.quarry_version()),
-        conditions: Vec::new(),
-    });
-}
-
 /// Queries the running nodes, and logs each list of conditions that has changed.
 pub(super) fn update(reconciler: &Reconciler) {
     let log = &reconciler.cluster.log;
@@ -169,22 +141,5 @@ mod tests {
         assert_eq!(shown(true, false, false), "slow_blocks low_disk_space");
         assert_eq!(shown(false, true, false), "slow_blocks low_disk_space");
         assert_eq!(shown(false, false, true), "alone low_disk_space");
-    }
-
-    #[test]
-    fn condition_is_logged_from_its_second_round_until_its_last() {
-        let (mut onsets, begin) = (Onsets::default(), Instant::now());
-        let rounds = [true, false, true, true, true, false, true];
-        let logged = (0..).zip(rounds).map(|(round, is_behind)| {
-            let mut conditions = Vec::from_iter(is_behind.then(|| NodeCondition {
-                name: "behind".to_owned(),
-                cause: format!("at block {round}"),
-                remedy: String::new(),
-                blocking: false,
-            }));
-            onsets.retain_lasting(&mut conditions, begin + INTERVAL * round);
-            conditions.len()
-        });
-        assert_eq!(logged.collect::<Vec<_>>(), [0, 0, 0, 1, 1, 0, 0]);
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use itertools::Itertools;
 use quarry_core::primitives::Work;
-use quarry_node::network::{Condition, SyncProgress};
+use quarry_node::rpc::results::{Condition, SyncProgress};
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::Outcome;
 use quarry_sim::model::condition::{brief, in_full, subject};
@@ -113,14 +113,27 @@ fn wait(reconciler: &Reconciler) -> Result<String, LabError> {
             _ => return describe_laggards(reconciler, &chains, true),
         },
     };
-    Ok(match &cluster.log.observed(ObservedState::components)[..] {
-        [] => "no node is running".to_owned(),
-        [_] => format!("all nodes are connected{agreement}"),
+    let parts = cluster.log.observed(ObservedState::components);
+    let joined = match &parts[..] {
+        [] => return Ok("no node is running".to_owned()),
+        [_] => return Ok(format!("all nodes are connected{agreement}")),
         parts => format!(
             "no running node or link joins nodes {}",
             format_groups(parts)
         ),
-    })
+    };
+    // Nodes without a path between them are apart on purpose, but not those whose relay is down.
+    let all = 1..=cluster.log.observed(|observed| observed.nodes.len());
+    let mut cut_off = unconnected(&parts, &reconciler.desired().components(all));
+    cut_off.retain(|node| parts.iter().any(|part| part.contains(node)));
+    if cut_off.is_empty() {
+        return Ok(joined);
+    }
+    let (apart, down) = (
+        subject(&cut_off, "stays", "stay"),
+        cluster.log.observed(describe_down),
+    );
+    Err(LabError::Apart(format!("{apart} apart: {joined}{down}")))
 }
 
 /// Returns the nodes that have less work than another node of their side.
@@ -168,18 +181,15 @@ fn describe_laggards(
             )
         })
         .collect();
-    let mut blocked = lagging.clone();
-    blocked.retain(|node| conditions[node].iter().any(|it| it.blocking));
+    let is_blocked = |node: &usize| conditions[node].iter().any(|it| it.blocking);
     let is_syncing = has_progress || lagging.iter().any(|node| is_downloading(chains[node].sync));
     // The node that knows the cause need not be the one that stays apart.
     let reported = || conditions.iter().map(|(node, it)| (*node, &it[..]));
     let (apart, how) = if !unconnected.is_empty() {
         (unconnected, "without a connection to the others")
-    } else if !blocked.is_empty() {
-        (blocked, "on a chain with less work")
     } else if lagging.is_empty() {
         return Ok("the nodes are still connecting or syncing".to_owned());
-    } else if is_syncing {
+    } else if is_syncing && !lagging.iter().any(is_blocked) {
         let syncing = subject(&lagging, "is still syncing", "are still syncing");
         return Ok([vec![syncing], brief(reported())].concat().join("; "));
     } else {

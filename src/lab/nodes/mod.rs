@@ -13,7 +13,7 @@
 //! | `attach` | finds and follows nodes that run without the lab |
 //! | `payments`, `traffic` | mining and payments on request; payments in the background |
 //! | `network_actions`, `healing` | partitions, links and hash shares; the end of a partition |
-//! | `diagnosis` | logs each node's version and conditions |
+//! | `diagnosis`, `onsets` | logs each node's conditions, once they have lasted |
 //! | `maintenance`, `status`, `details` | periodic checks; what viewers ask for |
 //! | `controller` | composes all of these, and dispatches actions |
 //! | `template`, `students` | blocks for a miner outside a node; presents the controller to a class |
@@ -36,6 +36,7 @@ mod maintenance;
 mod network_actions;
 mod node;
 mod observer;
+mod onsets;
 mod parallel;
 mod payments;
 mod process;

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use quarry_core::util::sync::lock;
 use quarry_node::node::DataDir;
 use quarry_node::rpc::ClientError;
+use quarry_node::rpc::results::GetNetworkInfo;
 use quarry_sim::error::LabError;
 use quarry_sim::model::event::{Event, Level, NodeState};
 use quarry_sim::model::log::Log;
@@ -16,7 +17,6 @@ use quarry_sim::model::names::color;
 use serde_json::json;
 
 use super::client::NodeClient;
-use super::diagnosis;
 use super::observer::Observer;
 
 /// A node that takes longer than this for a trivial call counts as frozen. With less, a loaded
@@ -170,7 +170,7 @@ impl Node {
     ) -> Result<(), LabError> {
         // The node is up once the lab knows its tip and misses none of its events.
         let result = observer.follow(client, || {
-            diagnosis::log_version(&self.log, client);
+            log_version(&self.log, client);
             client.is_streaming.store(true, Ordering::SeqCst);
             let mut connection = lock(&self.connection);
             if connection.client.replace(Arc::clone(client)).is_none() {
@@ -199,4 +199,14 @@ impl Node {
             None => LabError::invalid(format!("node {number}: {reason}")),
         }
     }
+}
+
+/// Logs the version of a node that is coming up. The conditions of its earlier run end.
+fn log_version(log: &Log, client: &NodeClient) {
+    let info = client.get::<GetNetworkInfo>("getnetworkinfo", json!([]));
+    log.push(Event::Diagnosis {
+        node: client.number,
+        version: info.ok().and_then(|info| info.quarry_version()),
+        conditions: Vec::new(),
+    });
 }

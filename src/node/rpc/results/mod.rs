@@ -22,6 +22,7 @@ mod transaction;
 mod utxo;
 mod wallet;
 
+pub use crate::network::{Condition, SyncProgress};
 pub(crate) use blockchain::{BlockId, CoinbaseSummary};
 pub use blockchain::{GetBlock, GetBlockHeader, GetBlockchainInfo};
 pub(crate) use fields::DecimalAmount;
