@@ -122,6 +122,8 @@ fn code_and_tokens_let_a_client_watch_and_follow_links() {
         }
     }
     assert_eq!(get("explorer/2/", "Cookie", &cookie).0, 200);
+    let (status, text) = get("explorer/2/", "Accept", "text/html,*/*");
+    assert!(status == 303 && text.contains(r#""../../.""#), "{text}");
     let bearer = format!("Bearer {code}");
     for headers in [[("Cookie", &*cookie)], [("Authorization", &bearer)]] {
         let (_, status) = lab.request("api/status", &headers, None);

@@ -144,6 +144,9 @@ fn failing_program_ends_the_run_with_its_cause() {
         text.contains("--strategy") && text.contains("nobody"),
         "{text}"
     );
+    let line = "run stubborn-mining --simulate --out both --set strategy=honest";
+    let text = run_program(&workspace, line, "attacker=true", 2);
+    assert!(text.contains("--strategy replaces the strategy"), "{text}");
 }
 
 #[test]

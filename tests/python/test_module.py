@@ -57,7 +57,7 @@ def test_dict_and_file_give_the_same_blocks(tmp_path, monkeypatch):
 
 def test_graph_keeps_its_attributes_and_its_sweep_continues(tmp_path, capsys):
     graph = nx.Graph([(0, "#b", {"latency_ms": 12.5}), ("#b", 7, {"bandwidth": "1MB/s", "latency_ms": 0})])
-    graph.nodes[7]["share"] = 0.5
+    graph.nodes[7].update(share=0.5, block=1)
     for _ in range(2):
         experiment = simulate(SHORT, set={"traffic": 5}, graph=graph, write_graph=True, repeat=2, out=tmp_path)
     assert "2 of 2 runs had finished already" in capsys.readouterr().err

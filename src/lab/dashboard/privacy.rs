@@ -8,9 +8,9 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::HeaderMap;
-use axum::http::header::{COOKIE, SET_COOKIE};
+use axum::http::header::{ACCEPT, COOKIE, SET_COOKIE};
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 
 use super::audience::Audience;
 use super::class::reject;
@@ -34,7 +34,17 @@ pub(super) async fn check(
     if !site.has_token(headers)
         && let Err(rejection) = class.check_viewer(bearer_token(headers))
     {
-        return reject(&site, &audience, rejection).await;
+        let accept = headers.get(ACCEPT).and_then(|it| it.to_str().ok());
+        let is_tab = accept.is_some_and(|it| it.starts_with("text/html"));
+        // A proxy may serve the lab below a path.
+        let root = "../".repeat(request.uri().path().matches('/').count() - 1) + ".";
+        let rejected = reject(&site, &audience, rejection).await;
+        // A browser forgets the cookie when it closes. The dashboard asks for the code.
+        return if is_tab {
+            Redirect::to(&root).into_response()
+        } else {
+            rejected
+        };
     }
     let cookie = format!("{name}={}; Path=/; HttpOnly; SameSite=Lax", class.code());
     ([(SET_COOKIE, cookie)], next.run(request).await).into_response()

@@ -98,24 +98,15 @@ impl Plan {
         let Request {
             programs, backend, ..
         } = &self.request;
-        checks::settings_take_effect(points, || {
-            Scenario::from_source(&self.source, &[], programs, *backend).ok()
-        })?;
+        let without_flags = || Scenario::from_source(&self.source, &[], programs, *backend).ok();
+        checks::settings_take_effect(points, without_flags)?;
         checks::topology_stays(points)?;
         if self.is_simulated() {
             checks::seeds_differ(points, self.request.repeat)?;
         }
-        if self.finds.is_some() && points.len() > 1 {
-            let first = self.without_finds(0, 0)?;
-            for combination in 1..points.len() {
-                let other = self.without_finds(combination, 0)?;
-                if let Some(hidden) = first.difference_hidden_by_finds(&other) {
-                    return Err(LabError::invalid(format!(
-                        "--finds replaces {hidden}, which the sweep varies; give --set one value \
-                         for that, or remove --finds"
-                    )));
-                }
-            }
+        if let Some(finds) = &self.finds {
+            let each = (0..points.len()).map(|combination| self.without_finds(combination, 0));
+            checks::finds_replace_nothing(finds, each, without_flags())?;
         }
         Ok(())
     }

@@ -16,6 +16,8 @@ from ._errors import ScenarioError
 
 # The keys of [network] that can name a file.
 PATH_KEYS = ("links", "nodes", "regions")
+# NetworkX's generators record the part to which a node belongs under these names.
+GENERATED = ("bipartite", "block", "subset")
 
 
 class Graph(Protocol):
@@ -100,7 +102,7 @@ def csv_text(keys: Sequence[str], rows: Sequence[Any]) -> str:
             return None
         return scalar(value) if isinstance(value, timedelta) else value
 
-    names = [name for name in dict.fromkeys(name for row in rows for name in row[-1]) if str(name).lower() not in keys]
+    names = [name for name in dict.fromkeys(name for row in rows for name in row[-1]) if str(name).lower() not in [*keys, *GENERATED]]
     text = io.StringIO()
     writer = csv.writer(text, lineterminator="\n")
     writer.writerow(map(cell, [*keys, *names]))

@@ -109,6 +109,8 @@ def failure(outcome: Outcome, files: Mapping[str, str], summary: Mapping[str, An
     places = re.findall(r"inputs-\w+/([\w.]+)(?:, line |:)(\d+)", text)
     for name, line in places[-1:]:
         text += "".join(f"\n    {quoted[:400]}" for quoted in files.get(name, "").split("\n")[int(line) - 1 : int(line)])
+        if name.endswith(".csv"):
+            text += f"\n    The columns of {name} are the attributes in your graph, so rename or delete them there."
     text = re.sub(r"(--set )?[^\s'\"]*inputs-[0-9a-f]{12}/", "", text)
     for check in (summary or {}).get("assertions", []):
         if not check["passed"]:

@@ -59,23 +59,28 @@ impl Scenario {
         })
     }
 
-    /// Names a difference from `other` that given finds would replace.
-    pub fn difference_hidden_by_finds(&self, other: &Self) -> Option<&'static str> {
-        let (config, others) = (&self.config, &other.config);
+    /// Whether given finds would replace a difference from the block time of `other`.
+    pub fn finds_hide_block_time(&self, other: &Self) -> bool {
+        self.config.block_time != other.config.block_time
+            && self.config.retargeting == Retargeting::None
+    }
+
+    /// The same for the shares.
+    pub fn finds_hide_shares(&self, other: &Self) -> bool {
+        let (nodes, others) = (&self.config.nodes, &other.config.nodes);
         let reads_share = |kind: &Kind| matches!(kind, Kind::Optimal { .. } | Kind::External(_));
-        let mut pairs = config.nodes.iter().zip(&others.nodes);
-        if self.end != other.end {
-            Some("[end]")
-        } else if config.block_time != others.block_time && config.retargeting == Retargeting::None
-        {
-            Some("the block time")
-        } else if config.nodes.len() == others.nodes.len()
-            && pairs.any(|(a, b)| a.name == b.name && a.share != b.share)
+        nodes.len() == others.len()
+            && nodes
+                .iter()
+                .zip(others)
+                .any(|(a, b)| a.name == b.name && a.share != b.share)
             && !self.attackers.iter().any(|role| reads_share(&role.kind))
-        {
-            Some("the shares")
-        } else {
-            None
-        }
+    }
+
+    /// Returns each key of `[end]` that comes from `--set`, and about how many blocks it allows.
+    pub fn limits_from_flags(&self) -> Vec<(String, f64)> {
+        let mut limits = self.limits_in_blocks();
+        limits.retain(|(key, _)| self.inputs.limits_from_flags.contains(key));
+        limits
     }
 }

@@ -13,12 +13,19 @@ const SELFISH: &str = "node = [{}, {}, { strategy = 'selfish' }]";
 fn refusal(text: &str, flags: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
+    // Nodes 1 and 2 take turns, once a second.
+    let finds = (1..=400).map(|second| format!("{second},{}\n", 1 + second % 2));
+    let finds = format!("found_at,miner\n{}", finds.collect::<String>());
     for (name, text) in [
         ("own.toml", format!("end.blocks = 100\n{text}").as_str()),
         ("full.csv", "source,target,latency_ms\na,b,5\nb,c,5\n"),
         ("plain.csv", "source,target\na,b\nb,c\n"),
         ("blank.csv", "source,target,latency_ms\n0,1,5\n1,2,\n"),
-        ("finds.csv", "found_at,miner\n1,1\n2,2\n"),
+        (
+            "nodes.csv",
+            "name,region,upload_mbit,download_mbit\na,europe,1,1\nb,japan,1,1\nc,japan,1,1\n",
+        ),
+        ("finds.csv", &finds),
     ] {
         fs::write(path(name), text).unwrap();
     }
@@ -70,6 +77,8 @@ fn setting_is_refused_until_what_it_needs_is_set() {
     let linked = lone.replace("false", "true");
     let (full, plain) = ("network.links = 'full.csv'", "network.links = 'plain.csv'");
     let table = "network.nodes = 2\nlink = [{ a = 1, b = 2, jitter = 0 }]";
+    let [written, placed] =
+        [full, plain].map(|links| format!("{links}\nnetwork.nodes = 'nodes.csv'"));
     let compact = "relay=compact miss_rate=0.5 block_size=1MB";
     for (text, flags, needed_text, needed_flags) in [
         ("", "gamma=0.5", SELFISH, ""),
@@ -86,6 +95,7 @@ fn setting_is_refused_until_what_it_needs_is_set() {
         (lone, "regions=internet-2019", &linked, ""),
         (full, "latency=1s", plain, ""),
         (full, "regions=internet-2019", plain, ""),
+        (&written, "regions=simblock-2019", &placed, ""),
         (table, "jitter=1s latency=1s", "", ""),
     ] {
         let cause = format!("`{}` has no effect", flags.split('=').next().unwrap());
@@ -192,6 +202,7 @@ fn run_that_would_end_before_what_it_asks_for_is_refused() {
 
 #[test]
 fn sweep_that_changes_more_or_less_than_its_keys_is_refused() {
+    let pair = "parameters.alpha = 0.3\nnode = [{ share = '$alpha' }, {}]";
     let share = "parameters.alpha = 0.3\nnode = [{}, { share = '$alpha' }]";
     let (random, seeds) = (
         "topology=random:2 nodes=9",
@@ -217,13 +228,7 @@ fn sweep_that_changes_more_or_less_than_its_keys_is_refused() {
             "seed=1,3 repeat=2",
         ],
         [&link, seeds, "set `topology_seed`", &created, seeds],
-        [
-            "",
-            "finds blocks=5,6",
-            "replaces [end]",
-            "",
-            "finds blocks=5",
-        ],
+        ["", "finds blocks=5,6", "replaces [end]", "", "finds"],
         [
             "",
             "finds block_time=1s,2s",
@@ -231,12 +236,21 @@ fn sweep_that_changes_more_or_less_than_its_keys_is_refused() {
             "",
             "finds latency=1s,2s",
         ],
+        [share, "finds alpha=0.1,0.2", "the shares", share, "finds"],
+        ["", "finds blocks=5", "[end]", "", "finds blocks=400"],
         [
-            share,
-            "finds alpha=0.1,0.2",
-            "the shares",
-            share,
+            "",
+            "finds block_time=5s",
+            "the block time",
+            "",
+            "finds block_time=1.1s",
+        ],
+        [
+            pair,
             "finds alpha=0.1",
+            "the shares",
+            pair,
+            "finds alpha=0.45",
         ],
     ]);
 }

@@ -26,7 +26,7 @@ pub struct Inputs {
     pub effects: Vec<Effect>,
     /// The keys of `[end]` whose values come from `--set`.
     pub(crate) limits_from_flags: Vec<String>,
-    /// Whether a table or the file of nodes gives a node its region.
+    /// Whether a node is given its region, and needs `regions` for more than the latencies.
     pub(super) names_regions: bool,
     /// The meaning of numbers in the graph's files, and so in a file of finds.
     pub numbers: Numbers,

@@ -155,7 +155,20 @@ pub(super) fn placement(
         return Ok(None);
     };
     let (network, cursor) = (&file.network, root.at("network").at("regions"));
+    let files = reader.inputs.files.len();
     let mut regions = table(name, reader, cursor)?;
+    // All built-in tables have the same names, so choosing one changes only latencies and bandwidths.
+    let has_bandwidths = || {
+        nodes
+            .file
+            .iter()
+            .flat_map(|file| &file.rows)
+            .all(|(_, row)| row.bandwidth.iter().all(Option::is_some))
+    };
+    let gives_only_latencies = reader.inputs.files.len() == files
+        && reader.is_flag(cursor)
+        && nodes.file.is_some()
+        && has_bandwidths();
     let longest = regions.iter().flat_map(|region| &region.latencies).max();
     let others = [network.latency, network.jitter].into_iter().flatten();
     let longest = others.fold(*longest.unwrap_or(&Duration::ZERO), |sum, delay| {
@@ -211,7 +224,7 @@ pub(super) fn placement(
             given[described.indices()].fill(Some(index));
         }
     }
-    reader.inputs.names_regions = given.iter().any(Option::is_some);
+    reader.inputs.names_regions = given.iter().any(Option::is_some) && !gives_only_latencies;
     Ok(Some(Placement::new(
         regions,
         &given,

@@ -22,6 +22,8 @@ use crate::model::limits;
 use crate::model::topology::{Edge, Topology};
 use crate::model::values::{LinkSettings, LinkShape};
 use crate::scenario::attacker::Role;
+use crate::scenario::source::Source;
+use crate::scenario::strategy::Kind;
 
 pub(super) const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(1);
 
@@ -49,6 +51,23 @@ pub(super) fn validate(
         programs,
         model.known_gamma(),
     )?;
+    let is_program = |node| {
+        attackers
+            .iter()
+            .any(|role| role.node == node && matches!(role.kind, Kind::External(_)))
+    };
+    if nodes.tables.iter().any(|described| {
+        described
+            .cursor
+            .get("strategy")
+            .is_some_and(|it| reader.is_flag(it))
+            && described.nodes.clone().all(is_program)
+    }) {
+        reader.inputs.doubts.push(
+            "--strategy replaces the strategy that --set gives its node; remove one of them"
+                .to_owned(),
+        );
+    }
     for described in nodes
         .tables
         .iter()
@@ -77,7 +96,16 @@ pub(super) fn validate(
     let mining = network.mining.unwrap_or(true);
     let cursor = cursor.get("links").unwrap_or(cursor.at("topology"));
     let (topology, links) = if let Some(list) = link_file {
-        list.check_weights(network.latency.is_some() || placement.is_some())?;
+        // The default of a built-in scenario is no statement about the user's file.
+        let is_own = Source::built_in(&reader.source.name).is_none();
+        let states = |key| {
+            root.at("network")
+                .get(key)
+                .is_some_and(|it| is_own || reader.is_flag(it))
+        };
+        list.check_weights(
+            states("latency") || states("regions") || is_own && placement.is_some(),
+        )?;
         let mut links = list.links(
             names.names,
             |node| names.check_linked(node),

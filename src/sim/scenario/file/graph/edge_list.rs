@@ -42,7 +42,7 @@ pub(super) fn table(text: &str) -> Result<(Table<'_>, [usize; 2]), LineError> {
         let limit = format::bytes(MAX_ROW_BYTES);
         return Err((line, format!("the row has more than {limit}")));
     }
-    let (table, ends) = match spaced_header(text) {
+    let (table, ends) = match spaced_header(text).or_else(|| header_of_row_names(text)) {
         Some(found) => found,
         None => (without_header(text)?, [0, 1]),
     };
@@ -121,6 +121,21 @@ fn spaced_header(text: &str) -> Option<(Table<'_>, [usize; 2])> {
     })
 }
 
+/// Finds the header that R and pandas write above the names of the rows and two unnamed columns.
+fn header_of_row_names(text: &str) -> Option<(Table<'_>, [usize; 2])> {
+    let ((line, row), (_, below)) = data_lines(text).next_tuple()?;
+    let delimiter = delimiter_of(below);
+    let is_blank = |row| {
+        cells(row, delimiter)
+            .iter()
+            .map(|cell| cell.trim_matches('"').is_empty())
+            .collect_vec()
+    };
+    let headings = ["", "source", "target"].map(str::to_owned).into();
+    (is_blank(row) == [true, false, false] && is_blank(below) == [false; 3])
+        .then(|| (Table::empty(delimiter, line, headings), [1, 2]))
+}
+
 fn delimiter_of(row: &str) -> u8 {
     // Lists of numbers mix tabs and spaces, and a weight can have a decimal comma.
     let has_numbers = row.split_whitespace().take(2).all(is_number);
@@ -183,6 +198,16 @@ fn without_header(text: &str) -> Result<Table<'_>, LineError> {
         };
         return Ok(Table::empty(delimiter, 0, headings(row, delimiter, third)));
     };
+    if first.len() > 3 && first[0].trim_matches('"').is_empty() {
+        let header = shown_header(
+            &headings(row, delimiter, "latency_ms")[..first.len() - 1],
+            delimiter,
+        );
+        return Err((
+            line,
+            format!("{doubt}; replace the headings after the blank one with {header}"),
+        ));
+    }
     let sample = rows.last().map_or(row, |(_, row)| row);
     let space = first.into_iter().any(is_splittable).then_some(b' ');
     let delimiters = iter::once(delimiter_of(sample)).chain(space);

@@ -161,7 +161,7 @@ impl<'a> LinkFile<'a> {
     /// Rejects weights, which have no effect, if they can be meant as the latencies that a scenario lacks.
     pub(crate) fn check_weights(&self, has_latency: bool) -> Parsed<()> {
         const MESSAGE: &str = "the links have weights, which have no effect, and no latency; name \
-            the columns \"source,target,latency_ms\", or set `latency` in [network]";
+            the columns \"source,target,latency_ms\", or set `latency` yourself";
         let mut latencies = self.list.rows.iter().filter_map(|row| row.settings.latency);
         let line = (self.list.weighted).filter(|_| !has_latency && latencies.next().is_none());
         line.map_or(Ok(()), |line| Err(self.origin.error(line, MESSAGE)))

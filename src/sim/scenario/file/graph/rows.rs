@@ -170,6 +170,12 @@ pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
     let mut weighted = None;
     let rows = each_row(&table, MAX_SIMULATED_LINKS, |line, row| {
         check_unknown(row)?;
+        if let Some(cell) = weight.text(row).filter(|cell| columns::has_unit(cell)) {
+            return Err(format!(
+                "the weight {} would have no effect; name the column latency or bandwidth",
+                shown(cell)
+            ));
+        }
         if weighted.is_none() && weight.text(row).is_some_and(|cell| whole(cell) != Some(1)) {
             weighted = Some(line);
         }

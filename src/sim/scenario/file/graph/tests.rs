@@ -206,6 +206,8 @@ fn edge_lists_of_other_tools_give_their_links() {
         "1 2 {'weight': 4}\n2 3 {'colour': 'red'}\n",
         "from,to,source\n1,2,dns\n2,3,dns\n",
         "1|2|-1\n2|3|0\n",
+        ",0,1\n0,1,2\n1,2,3\n",
+        "\"\";\"V1\";\"V2\"\n\"1\";1;2\n\"2\";2;3\n",
         "n1 n2\nN2 n3\n",
         "Source,Target,Type,Id,Label,Weight\n1,2,Undirected,0,,1.0\n2,3,Undirected,1,,2.0\n",
         "channel_id,node1_pub,node2_pub\n7,1,2\n8,2,3\n9,2,3\n",
@@ -318,6 +320,26 @@ fn input_that_would_be_ignored_or_guessed_is_rejected() {
             "",
             "line 3: the links have weights",
         ),
+        (
+            "network.latency = 0",
+            "from,to,weight\na,b,40ms",
+            "",
+            "the weight",
+        ),
+        (
+            "",
+            ",0,1,2\n0,1,2,50",
+            "",
+            "after the blank one with \"source,target,latency_ms\"",
+        ),
+        ("", "from,to,delay\na,b,400-500ms", "", "unknown column"),
+        ("", "from,to,delay\na,b,00:00:00.500", "", "unknown column"),
+        (
+            "",
+            "from,to,capacity\na,b,\"1,000,000\"",
+            "",
+            "unknown column",
+        ),
         ("", "7 1\n007 2", "", "line 2: \"7\" and \"007\" can be one"),
         ("", "a b\nb c\nc a.", "", "can be one node or two"),
         ("", "a b\nb c\nc Ａ", "", "can be one node or two"),
@@ -345,6 +367,7 @@ fn input_that_would_be_ignored_or_guessed_is_rejected() {
     for (text, file, nodes) in [
         ("", "from,to,weight\na,b,1.0", ""),
         ("", "from,to\na,'NA", ""),
+        ("", "from,to,ip,seen\na,b,192.0.2.1,2024-01-05 12:30", ""),
         (
             "",
             "from,to\na,NA",
@@ -375,6 +398,16 @@ fn links_from_a_flag_give_a_built_in_scenario_their_nodes() {
     assert_eq!(load(&flags[..1]).unwrap().config.nodes[5].name, "n13");
     assert_eq!(load(&flags[..1]).unwrap().parameters["nodes"], 6);
     assert!(load(&flags).unwrap_err().to_string().contains("nodes = 6"));
+    // The scenario's default latency does not say that the weights are none.
+    fs::write(&file, "source,target,weight\n1,2,500").unwrap();
+    assert!(
+        load(&flags[..1])
+            .unwrap_err()
+            .to_string()
+            .contains("have weights")
+    );
+    let stated = [flags[0].clone(), ("latency".to_owned(), "50ms".to_owned())];
+    load(&stated).unwrap();
 }
 
 #[test]
