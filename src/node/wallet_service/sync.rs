@@ -28,7 +28,9 @@ use super::journal::is_settled;
 use super::rebroadcast::Rebroadcaster;
 use super::{WalletService, history, rescan};
 use crate::chain::ChainReader;
-use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, Published, RemovalReason};
+use crate::events::{
+    ChainEvent, Event, EventReader, Lagged, MempoolEvent, Published, RemovalReason,
+};
 use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
 
 /// Maximum passes of one sync. Another one follows if the wallet has gained addresses, or has
@@ -36,6 +38,10 @@ use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
 const MAX_PASSES: u32 = 100;
 /// Delay before saving or syncing is tried again after a failure, such as a full disk.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// How long a sync waits for the events of a tip that it has seen. Without them it must rescan, and load
+/// the whole mempool again.
+const TIP_EVENT_TIMEOUT: Duration = Duration::from_millis(100);
+const TIP_EVENT_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// A wallet's transaction store and the state needed to keep it in sync.
 pub(crate) struct SyncState {
@@ -264,7 +270,8 @@ impl SyncState {
         // A tip's events follow it after a delay, but the caller may have seen it already.
         let mut awaited = Some(view.tip().hash).filter(|tip| *tip != before.0);
         drop(view);
-        while let Some(event) = self.events.try_next() {
+        let deadline = Instant::now() + TIP_EVENT_TIMEOUT;
+        while let Some(event) = self.next_event(awaited.map(|_| deadline)) {
             let Ok(Published { event, .. }) = event else {
                 return Ok(Progress::MissedEvents);
             };
@@ -314,6 +321,17 @@ impl SyncState {
             self.load_mempool(context, wallet);
         }
         Ok(Progress::UpToDate)
+    }
+
+    /// Returns the next event, for which it waits until `deadline`, if there is one.
+    fn next_event(&mut self, deadline: Option<Instant>) -> Option<Result<Published, Lagged>> {
+        loop {
+            let event = self.events.try_next();
+            if event.is_some() || deadline.is_none_or(|it| it <= Instant::now()) {
+                return event;
+            }
+            std::thread::sleep(TIP_EVENT_POLL_INTERVAL);
+        }
     }
 
     /// Whether a buffered block pays an address that is watched but not yet revealed.
@@ -551,6 +569,18 @@ mod tests {
         let mut state = Some(state);
         let synced = SyncState::sync_to_tip(&mut state, &context, &mut wallet).unwrap();
         assert_eq!(synced.tx_store.reward_totals().map(|it| it.count), [1, 2]);
+    }
+
+    #[test]
+    fn wait_for_an_event_ends_with_that_event_or_at_its_deadline() {
+        let node = Node::new();
+        let (_wallet, mut state) = freshly_rescanned(&node);
+        let after = |milliseconds| Some(Instant::now() + Duration::from_millis(milliseconds));
+        assert!(state.next_event(None).is_none() && state.next_event(after(5)).is_none());
+        std::thread::scope(|scope| {
+            scope.spawn(|| node.chain.extend(1));
+            assert!(state.next_event(after(60_000)).is_some());
+        });
     }
 
     #[tokio::test]
