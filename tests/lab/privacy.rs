@@ -14,7 +14,7 @@ use super::support::{Lab, routes, send};
 
 const CLASS: &str = "--class --no-mine --nodes 1 --block-time 1s";
 const NAME: &str = "Zenobia";
-/// The routes that need no credentials. Any other route, including a new one, must reject a stranger.
+/// The routes that need no credentials. Any other route, including a new one, must reject a client without them.
 const PUBLIC: [&str; 8] = [
     "/",
     "/join",

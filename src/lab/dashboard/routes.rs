@@ -77,7 +77,7 @@ pub(super) fn router(site: Arc<Site>) -> Router {
 }
 
 /// The only routes that a class serves to everyone. They either check a secret of their own, or
-/// respond the same whoever has joined.
+/// respond in a way that does not depend on the students.
 fn public_routes() -> Router<Arc<Site>> {
     Router::new()
         .route(

@@ -7,8 +7,6 @@ use quarry_sim::error::LabError;
 use quarry_sim::report::sweep::Point;
 use quarry_sim::scenario::{Effect, Scenario};
 
-use super::finds_file::FindsFile;
-
 fn has_effect(scenario: &Scenario, key: &str) -> bool {
     let mut effects = scenario.inputs.effects.iter();
     effects.any(|effect| effect.key == key && effect.absence().is_none())
@@ -36,40 +34,6 @@ pub(super) fn settings_take_effect(
         ))),
         None => Ok(()),
     }
-}
-
-/// Fails if given finds would replace what `--set` asks for. A value that fits the finds
-/// may stay, because a replay repeats the flags of its original.
-pub(super) fn finds_replace_nothing(
-    finds: &FindsFile,
-    mut points: impl Iterator<Item = Result<Scenario, LabError>>,
-    without_flags: Option<Scenario>,
-) -> Result<(), LabError> {
-    let Some(first) = points.next().transpose()? else {
-        return Ok(());
-    };
-    // A step can change the hash rates.
-    let unset = without_flags.filter(|_| first.steps.is_empty());
-    let mut hides_time =
-        unset.iter().any(|it| first.finds_hide_block_time(it)) && !finds.fits_block_time(&first);
-    let mut hides_shares =
-        unset.iter().any(|it| first.finds_hide_shares(it)) && !finds.fits_shares(&first)?;
-    let mut hides_end = !finds.fits_limits(&first);
-    for point in points {
-        let point = point?;
-        hides_end |= first.limits_from_flags() != point.limits_from_flags();
-        hides_time |= first.finds_hide_block_time(&point);
-        hides_shares |= first.finds_hide_shares(&point);
-    }
-    let hidden = match (hides_end, hides_time, hides_shares) {
-        (true, ..) => "[end]",
-        (_, true, _) => "the block time",
-        (.., true) => "the shares",
-        _ => return Ok(()),
-    };
-    Err(LabError::invalid(format!(
-        "--finds replaces {hidden}, for which --set asks for something else; remove that --set, or --finds"
-    )))
 }
 
 /// Fails if the number of nodes would change the topology too.

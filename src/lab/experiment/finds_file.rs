@@ -178,41 +178,6 @@ impl FindsFile {
         Err(self.error((self.line, message)))
     }
 
-    /// Whether the limits of `--set` could have ended a run after so many finds. Stale blocks make the
-    /// count for a height or a time a rough one.
-    pub(super) fn fits_limits(&self, scenario: &Scenario) -> bool {
-        scenario
-            .limits_from_flags()
-            .into_iter()
-            .all(|(key, blocks)| {
-                is_plausible(self.finds.len(), blocks)
-                    || key != "blocks" && (0.5..=2.0).contains(&(f64::from(self.count()) / blocks))
-            })
-    }
-
-    /// Whether a scenario's block time could have given so many finds.
-    pub(super) fn fits_block_time(&self, scenario: &Scenario) -> bool {
-        let span = self.finds[self.finds.len() - 1].0 - self.finds[0].0;
-        let expected = scenario
-            .config
-            .block_time
-            .map(|time| span.div_duration_f64(time));
-        expected.is_none_or(|expected| is_plausible(self.finds.len(), expected))
-    }
-
-    /// Whether a scenario's shares could have given each miner its finds.
-    pub(super) fn fits_shares(&self, scenario: &Scenario) -> Result<bool, LabError> {
-        let (numbers, nodes) = (self.nodes(scenario)?, &scenario.config.nodes);
-        let found = self.finds.iter().counts_by(|find| numbers[find.1]);
-        let per_share = f64::from(self.count()) / nodes.iter().map(|node| node.share).sum::<f64>();
-        Ok((1..).zip(nodes).all(|(number, node)| {
-            is_plausible(
-                found.get(&number).copied().unwrap_or(0),
-                node.share * per_share,
-            )
-        }))
-    }
-
     /// The finds with the nodes of a scenario.
     pub(super) fn for_scenario(&self, scenario: &Scenario) -> Result<Arc<[GivenFind]>, LabError> {
         let numbers = self.nodes(scenario)?;
@@ -222,11 +187,6 @@ impl FindsFile {
         };
         Ok(self.finds.iter().map(find).collect())
     }
-}
-
-/// Whether a Poisson count is within five standard deviations, with room for the long tail of a small mean.
-fn is_plausible(count: usize, mean: f64) -> bool {
-    (count as f64 - mean).abs() <= 5.0 * (mean.sqrt() + 1.0)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `settings`, `ranges`, `finds_file` | what the caller provides |
-//! | `plan`, `checks`, `size` | the validated runs, and how much they will write |
+//! | `plan`, `checks`, `replay_flags`, `size` | the validated runs, and how much they will write |
 //! | `runs`, `conclusion` | an experiment from its start to its end |
 //! | `simulated_sweep`, `parallel` | a sweep that runs on several cores, and can continue later |
 //! | `single_run`, `recording`, `scratch`, `cross_check` | one run |
@@ -16,6 +16,7 @@ mod parallel;
 mod plan;
 pub mod ranges;
 mod recording;
+mod replay_flags;
 mod runs;
 mod scratch;
 mod settings;

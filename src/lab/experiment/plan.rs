@@ -21,7 +21,7 @@ use super::finds_file::FindsFile;
 use super::settings::{MAX_SIMULATED_RUNS, Progress, Request, Settings};
 use super::single_run::run_into;
 use super::size::{self, Extent};
-use super::{checks, ranges};
+use super::{checks, ranges, replay_flags};
 
 /// Maximum number of runs in one experiment on real nodes.
 const MAX_REAL_RUNS: usize = 1_000;
@@ -106,7 +106,7 @@ impl Plan {
         }
         if let Some(finds) = &self.finds {
             let each = (0..points.len()).map(|combination| self.without_finds(combination, 0));
-            checks::finds_replace_nothing(finds, each, without_flags())?;
+            replay_flags::check(finds, each, without_flags())?;
         }
         Ok(())
     }

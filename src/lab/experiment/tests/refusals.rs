@@ -240,6 +240,13 @@ fn sweep_that_changes_more_or_less_than_its_keys_is_refused() {
         ["", "finds blocks=5", "[end]", "", "finds blocks=400"],
         [
             "",
+            "finds height=5",
+            "[end]",
+            "",
+            "finds height=150 blocks=5000",
+        ],
+        [
+            "",
             "finds block_time=5s",
             "the block time",
             "",

@@ -169,7 +169,9 @@ impl Column {
 /// Whether a cell ends like a delay or a bandwidth.
 pub(super) fn has_unit(cell: &str) -> bool {
     let (digits, unit) = split_unit(cell);
-    !digits.is_empty() && (Kind::Delay.has_unit(unit) || Kind::Bandwidth.has_unit(unit))
+    // An ID such as `02ab1d` is no number of days.
+    let is_numeric = !digits.is_empty() && !digits.contains(char::is_alphabetic);
+    is_numeric && (Kind::Delay.has_unit(unit) || Kind::Bandwidth.has_unit(unit))
 }
 
 /// Whether a cell of an unknown column can be meant as a setting. Any other is a remark.
@@ -178,7 +180,10 @@ fn is_setting(heading: &str, cell: &str, lacks_region: bool) -> bool {
     let is_key = |key: &&str| key.eq_ignore_ascii_case(heading);
     let is_number = || digits.replace(',', "").parse::<f64>().is_ok() && !unit.contains(' ');
     !digits.is_empty()
-        && (is_number() || has_unit(cell) || timedelta(cell).is_some() || cell.starts_with("00:"))
+        && (is_number()
+            || has_unit(cell)
+            || timedelta(cell).is_some()
+            || cell.starts_with("00:00:"))
         || lacks_region && is_built_in(cell)
         || TABLE_KEYS.iter().any(is_key) && !is_missing(cell)
 }

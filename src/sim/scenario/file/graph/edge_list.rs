@@ -125,14 +125,15 @@ fn spaced_header(text: &str) -> Option<(Table<'_>, [usize; 2])> {
 fn header_of_row_names(text: &str) -> Option<(Table<'_>, [usize; 2])> {
     let ((line, row), (_, below)) = data_lines(text).next_tuple()?;
     let delimiter = delimiter_of(below);
-    let is_blank = |row| {
-        cells(row, delimiter)
-            .iter()
-            .map(|cell| cell.trim_matches('"').is_empty())
-            .collect_vec()
-    };
+    let first = cells(row, delimiter)
+        .into_iter()
+        .map(|cell| cell.trim_matches('"'));
+    let is_unnamed = matches!(
+        first.collect_vec()[..],
+        ["", "0", "1"] | ["", "V1", "V2"] | ["V1", "V2"] | ["", "X1", "X2"]
+    );
     let headings = ["", "source", "target"].map(str::to_owned).into();
-    (is_blank(row) == [true, false, false] && is_blank(below) == [false; 3])
+    (is_unnamed && matches!(cells(below, delimiter)[..], [name, _, _] if !name.is_empty()))
         .then(|| (Table::empty(delimiter, line, headings), [1, 2]))
 }
 
@@ -198,14 +199,16 @@ fn without_header(text: &str) -> Result<Table<'_>, LineError> {
         };
         return Ok(Table::empty(delimiter, 0, headings(row, delimiter, third)));
     };
-    if first.len() > 3 && first[0].trim_matches('"').is_empty() {
+    if first.len() > 2 && first[0].trim_matches('"').is_empty() {
         let header = shown_header(
             &headings(row, delimiter, "latency_ms")[..first.len() - 1],
             delimiter,
         );
         return Err((
             line,
-            format!("{doubt}; replace the headings after the blank one with {header}"),
+            format!(
+                "{doubt}; name the first column, or, if it has the names of the rows, the others {header}"
+            ),
         ));
     }
     let sample = rows.last().map_or(row, |(_, row)| row);

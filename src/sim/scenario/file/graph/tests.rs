@@ -207,6 +207,7 @@ fn edge_lists_of_other_tools_give_their_links() {
         "from,to,source\n1,2,dns\n2,3,dns\n",
         "1|2|-1\n2|3|0\n",
         ",0,1\n0,1,2\n1,2,3\n",
+        "\"V1\" \"V2\"\n\"7\" 1 2\n\"8\" 2 3\n",
         "\"\";\"V1\";\"V2\"\n\"1\";1;2\n\"2\";2;3\n",
         "n1 n2\nN2 n3\n",
         "Source,Target,Type,Id,Label,Weight\n1,2,Undirected,0,,1.0\n2,3,Undirected,1,,2.0\n",
@@ -330,7 +331,13 @@ fn input_that_would_be_ignored_or_guessed_is_rejected() {
             "",
             ",0,1,2\n0,1,2,50",
             "",
-            "after the blank one with \"source,target,latency_ms\"",
+            "the others \"source,target,latency_ms\"",
+        ),
+        (
+            "",
+            ",target,latency_ms\n0,1,50",
+            "",
+            "name the first column",
         ),
         ("", "from,to,delay\na,b,400-500ms", "", "unknown column"),
         ("", "from,to,delay\na,b,00:00:00.500", "", "unknown column"),
@@ -367,6 +374,7 @@ fn input_that_would_be_ignored_or_guessed_is_rejected() {
     for (text, file, nodes) in [
         ("", "from,to,weight\na,b,1.0", ""),
         ("", "from,to\na,'NA", ""),
+        ("", "from,to,hash,host,mac\na,b,02ab1d,gw-k8s,00:1a:2b", ""),
         ("", "from,to,ip,seen\na,b,192.0.2.1,2024-01-05 12:30", ""),
         (
             "",
