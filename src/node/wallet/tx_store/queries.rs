@@ -417,7 +417,9 @@ impl TxStore {
 
     /// Returns the transactions other than rewards that are confirmed at or above `height`, in chain order.
     pub(crate) fn payments_since(&self, height: u32) -> impl Iterator<Item = WalletTx> {
-        self.confirmed.payments(height, Order::Ascending)
+        // Each sync without a new block would otherwise search the index.
+        let payments = || self.confirmed.payments(height, Order::Ascending);
+        (height <= self.tip.1).then(payments).into_iter().flatten()
     }
 
     /// Returns the outgoing transactions that are neither confirmed nor in the mempool.
