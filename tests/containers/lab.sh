@@ -76,6 +76,9 @@ nodes = json.load(sys.stdin)['nodes']
 sys.exit(not ($1))"
 }
 
+# exports LINE: scrapes the lab by the name that the manual's configuration of Prometheus uses.
+exports() { http --fail --header "Host: lab:7660" "$dashboard/metrics" | grep --line-regexp "$1" > /dev/null; }
+
 is_mesh_of() {
     status_is "[(n['name'], n['up'], len(n['peers'])) for n in nodes]
         == [(f'node-{i + 1}', True, $1 - 1) for i in range($1)]"
@@ -175,6 +178,7 @@ check "node 2 lacks the long branch" lacks_block 2 "$long"
 check "node 4 lacks the short branch" lacks_block 4 "$short"
 check "the lab shows the fork" eventually \
     status_is "[n['tip'] for n in nodes] == ['$short'] * 2 + ['$long'] * 3"
+check "its metrics show the fork" eventually exports "quarry_lab_fork_depth 4"
 
 lab heal
 check "after healing, all follow the long branch" eventually have_tip "$long" 1 2 3 4 5
