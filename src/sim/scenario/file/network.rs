@@ -103,9 +103,9 @@ pub(super) fn validate(
                 .get(key)
                 .is_some_and(|it| is_own || reader.is_flag(it))
         };
-        list.check_weights(
-            states("latency") || states("regions") || is_own && placement.is_some(),
-        )?;
+        let has_regions = states("regions") || reader.inputs.names_regions;
+        let has_default = states("latency") || has_regions || is_own && placement.is_some();
+        list.check_weights(has_default)?;
         let mut links = list.links(
             names.names,
             |node| names.check_linked(node),
@@ -115,7 +115,7 @@ pub(super) fn validate(
         reader
             .inputs
             .doubts
-            .extend(missing_latency(&links, file, root, placement.is_some()));
+            .extend(missing_latency(&links, file, root, has_default));
         reader.inputs.has_simblock_regions &= links.iter().any(|(_, link)| link.latency.is_none());
         let edges = links.iter().map(|(edge, _)| *edge).collect();
         links.retain(|(_, settings)| *settings != LinkSettings::default());
@@ -226,7 +226,7 @@ fn missing_latency(
     links: &[(Edge, LinkSettings)],
     file: &File,
     root: Cursor<'_>,
-    has_regions: bool,
+    has_default: bool,
 ) -> Option<String> {
     let blanks = links
         .iter()
@@ -237,15 +237,14 @@ fn missing_latency(
             .link
             .iter()
             .any(|link| link.up == Some(true) && link.latency.is_none());
-    let has_default = file.network.latency.is_some() || has_regions;
     ((blanks > 0 || adds_links) && blanks < links.len() && !has_default).then(|| {
         let which = match blanks {
             0 => "the links that the scenario adds".to_owned(),
             _ => format::count(blanks, "link"),
         };
         format!(
-            "the file of links has no latency for {which}; set `latency` in [network] for them, \
-             even if it is 0"
+            "the file of links has no latency for {which}; set `latency` for them, in [network] or \
+             with --set, even if it is 0"
         )
     })
 }
