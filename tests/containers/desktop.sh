@@ -73,7 +73,7 @@ has_printed_url() {
 }
 
 http() { curl --silent --noproxy '*' --max-time 120 "$@"; }
-status_is() { http --fail "${dashboard}api/status" | jq --exit-status "$1" > /dev/null; }
+status_is() { http --fail --header "Authorization: Bearer $token" "${dashboard}api/status" | jq --exit-status "$1" > /dev/null; }
 page_has() { [[ $(http --fail "$dashboard$1") == *"$2"* ]]; }
 
 # The stream begins with the whole log, and never ends.
@@ -108,6 +108,7 @@ test_lab() {
     check "only the dashboard is published, on loopback" \
         test "$(docker port "$container")" = "$port/tcp -> 127.0.0.1:$port"
     check "the printed URL serves the page" page_has "" "<title>"
+    check "watching needs no token" page_has api/status '"nodes"'
     check "a wrong token controls nothing" test "$(act "${token//?/0}" '{"action":"heal"}')" = 403
     check "the printed token mines a block" test "$(act "$token" '{"action":"mine","node":1}')" = 200
     check "all nodes receive it" eventually status_is '.nodes | all(.height > 0)'
@@ -167,6 +168,7 @@ test_class() {
     student=$(http --fail --header "Host: ${class_url#http://}" --header "Origin: $class_url" \
         --data "{\"code\":\"$code\",\"name\":\"Ada\"}" "${dashboard}api/class/join" | jq --raw-output .token)
     check "a student joins and gets coins" eventually student_is '.balance.confirmed == "10.00000000"'
+    check "the class is private" test "$(http --output /dev/null --write-out '%{http_code}' "${dashboard}api/status")" = 403
     check "the student is no teacher" test "$(act "$student" '{"action":"heal"}')" = 403
     quietly bash -c "$stop_lab"
     check "docker stop ends the class" ends_cleanly
