@@ -11,18 +11,6 @@ use crate::primitives::{BlockHeader, HEADER_LEN, Target};
 pub(super) use crate::sha256::{INITIAL, K};
 use sha2::block_api::compress256;
 
-/// Returns the K + W sums for schedule `words`, starting at round `first`.
-#[inline]
-pub(super) const fn constants<const N: usize>(first: usize, words: [u32; N]) -> [u32; N] {
-    let mut sums = words;
-    let mut i = 0;
-    while i < N {
-        sums[i] = sums[i].wrapping_add(K[first + i]);
-        i += 1;
-    }
-    sums
-}
-
 /// First padding word: a single 1 bit (FIPS 180-4, 5.1.1).
 pub(super) const PAD: u32 = 0x8000_0000;
 /// Last padding word of the inner hash: the header's length in bits.

@@ -9,14 +9,15 @@
 //! The inner hash's message schedule is computed once for all header versions. Two kinds of work
 //! are skipped:
 //!
-//! - Work that is independent of the nonce: rounds 0 to 3 of the inner hash, round 0 of the outer
-//!   hash, and the outer hash's additions of padding words.
+//! - Work that is independent of the nonce: rounds 0 to 3 of the inner hash, and the terms of the
+//!   outer hash's schedule that come from padding words.
 //! - Work that does not affect the top word of the hash. That word is `e` after outer round 60 plus
 //!   a constant, and no `a` computed from round 57 on contributes to it.
 //!
-//! The state and the schedule are arrays with constant indices, so the compiler keeps them in
-//! registers. Each run of eight rounds is a separate function, because fully unrolled code would
-//! overflow the CPU's instruction cache, which costs more than the calls.
+//! The state is an array with constant indices, so the compiler keeps it in registers, while the
+//! schedule stays in memory. Most rounds run in loops of eight, because unrolled code would
+//! overflow the CPU's instruction cache. That costs more than the few constants that unrolling
+//! would fold. The loops contain no calls, which would pass the state through memory.
 
 /// Unrolls `$code` eight times, with `$i` bound to the constants 0 to 7.
 macro_rules! eight_times {
@@ -34,6 +35,9 @@ macro_rules! eight_times {
 /// Defines `scan_batches` and its helpers with the given attributes; see the module documentation.
 macro_rules! define_scan_batches {
     ($(#[$attribute:meta])*) => {
+        /// One word for each round, in groups of eight.
+        type Schedule = [[V; 8]; 8];
+
         /// The round constants, in groups of eight.
         const EIGHTS: &[[u32; 8]] = K.as_chunks().0;
 
@@ -59,39 +63,15 @@ macro_rules! define_scan_batches {
             s[d] = add(s[d], add(add(add(s[h], kw), ch(s[e], s[f], s[g])), big1(s[e])));
         }
 
-        /// Computes a new schedule word into `a[I]`, overwriting the word 16 positions before it.
-        /// `a` followed by `b` is a ring buffer of the last 16 words (FIPS 180-4, 6.2.2, step 1).
+        /// Computes word `I` of `group` from the 16 words before it, stores it and returns it (FIPS
+        /// 180-4, 6.2.2, step 1).
         $(#[$attribute])*
         #[inline]
-        fn extend<const I: usize>(a: &mut [V; 8], b: &[V; 8]) {
-            let word = |i: usize| if i % 16 < 8 { a[i % 8] } else { b[i % 8] };
+        fn extend<const I: usize>(w: &mut Schedule, group: usize) -> V {
+            let word = |i: usize| w[group - 2 + i / 8][i % 8];
             let old = add(word(I), small0(word(I + 1)));
-            a[I] = add(old, add(word(I + 9), small1(word(I + 14))));
-        }
-
-        /// Runs eight rounds with precomputed K + W sums.
-        $(#[$attribute])*
-        #[inline(never)]
-        fn summed_rounds(s: &mut [V; 8], kw: &[V; 8]) {
-            eight_times!(I: round::<I>(s, kw[I]));
-        }
-
-        /// Runs eight rounds with round constants `k` and schedule words `w`.
-        $(#[$attribute])*
-        #[inline(never)]
-        fn rounds(s: &mut [V; 8], w: &[V; 8], k: &[u32; 8]) {
-            eight_times!(I: round::<I>(s, add(w[I], splat(k[I]))));
-        }
-
-        /// Runs eight rounds with round constants `k`, extending the schedule in `a` and `b` on the
-        /// way. The new words overwrite `a`.
-        $(#[$attribute])*
-        #[inline(never)]
-        fn next_rounds(s: &mut [V; 8], a: &mut [V; 8], b: &[V; 8], k: &[u32; 8]) {
-            eight_times!(I: {
-                extend::<I>(a, b);
-                round::<I>(s, add(a[I], splat(k[I])));
-            });
+            w[group][I] = add(old, add(word(I + 9), small1(word(I + 14))));
+            w[group][I]
         }
 
         $(#[$attribute])*
@@ -100,31 +80,28 @@ macro_rules! define_scan_batches {
             [splat(a), splat(b), splat(c), splat(d), splat(e), splat(f), splat(g), splat(h)]
         }
 
-        /// Computes the K + W sums for all rounds of the inner hash's second block, in groups of
-        /// eight.
+        /// Computes the K + W sums for all rounds of the inner hash's second block into `w`.
         $(#[$attribute])*
         #[inline]
-        fn inner_sums(prepared: &Prepared, nonce: V) -> [[V; 8]; 8] {
+        fn inner_sums(prepared: &Prepared, nonce: V, w: &mut Schedule) {
             let [w0, w1, w2] = prepared.tail;
-            let mut a = splat_each([w0, w1, w2, 0, PAD, 0, 0, 0]);
-            a[3] = nonce;
-            let mut b = splat_each([0, 0, 0, 0, 0, 0, 0, HEADER_BITS]);
-            let mut sums = [a; 8];
-            for (i, sums) in sums.iter_mut().enumerate() {
-                if i >= 2 {
-                    eight_times!(I: extend::<I>(&mut a, &b));
-                }
-                eight_times!(I: sums[I] = add(a[I], splat(EIGHTS[i][I])));
-                (a, b) = (b, a);
+            w[0] = splat_each([w0, w1, w2, 0, PAD, 0, 0, 0]);
+            w[0][3] = nonce;
+            w[1] = splat_each([0, 0, 0, 0, 0, 0, 0, HEADER_BITS]);
+            for group in 2..8 {
+                eight_times!(I: extend::<I>(w, group));
             }
-            sums
+            for (w, k) in w.iter_mut().zip(EIGHTS) {
+                eight_times!(I: w[I] = add(w[I], splat(k[I])));
+            }
         }
 
         /// Returns the last hash word of one header version for each nonce word in `nonce`. `inner`
-        /// must be the result of `inner_sums` for the same nonces.
+        /// must be the result of `inner_sums` for the same nonces. `w` is the outer hash's
+        /// schedule: group 1 must hold the padding, and the other groups are overwritten.
         $(#[$attribute])*
         #[inline]
-        fn top_words(version: &Version, nonce: V, inner: &[[V; 8]; 8]) -> V {
+        fn top_words(version: &Version, nonce: V, inner: &Schedule, w: &mut Schedule) -> V {
             // Inner hash, starting at round 4, where `a` is at index 4.
             let [a, b, c, d, e, f, g, h] = splat_each(version.after_round_3);
             let mut s = [add(e, nonce), f, g, h, add(a, nonce), b, c, d];
@@ -134,26 +111,14 @@ macro_rules! define_scan_batches {
             round::<6>(&mut s, first[6]);
             round::<7>(&mut s, first[7]);
             for kw in others {
-                summed_rounds(&mut s, kw);
+                eight_times!(I: round::<I>(&mut s, kw[I]));
             }
 
-            // Outer hash, starting at round 1. Message words 0 to 7 are the inner digest, 8 and 15
-            // are padding, and 9 to 14 are zero.
+            // Outer hash. Message words 0 to 7 are the inner digest, 8 and 15 are padding, and 9 to
+            // 14 are zero.
             eight_times!(I: s[I] = add(s[I], splat(version.midstate[I])));
             let [w0, w1, w2, w3, w4, w5, w6, w7] = s;
-            const FIRST: [u32; 8] = scalar::round(INITIAL, K[0]);
-            let [a, b, c, d, e, f, g, h] = FIRST;
-            let (a, e) = (add(splat(a), w0), add(splat(e), w0));
-            // At round 1, `a` is at index 7.
-            let mut s = [splat(b), splat(c), splat(d), e, splat(f), splat(g), splat(h), a];
-            round::<1>(&mut s, add(w1, splat(K[1])));
-            round::<2>(&mut s, add(w2, splat(K[2])));
-            round::<3>(&mut s, add(w3, splat(K[3])));
-            round::<4>(&mut s, add(w4, splat(K[4])));
-            round::<5>(&mut s, add(w5, splat(K[5])));
-            round::<6>(&mut s, add(w6, splat(K[6])));
-            round::<7>(&mut s, add(w7, splat(K[7])));
-            summed_rounds(&mut s, &splat_each(scalar::constants(8, [PAD, 0, 0, 0, 0, 0, 0, HASH_BITS])));
+            w[0] = s;
             let w16 = add(w0, small0(w1));
             let w17 = add(add(w1, small0(w2)), splat(scalar::small1(HASH_BITS)));
             let w18 = add(add(w2, small0(w3)), small1(w16));
@@ -162,8 +127,7 @@ macro_rules! define_scan_batches {
             let w21 = add(add(w5, small0(w6)), small1(w19));
             let w22 = add(add(w6, small0(w7)), add(small1(w20), splat(HASH_BITS)));
             let w23 = add(add(w7, w16), add(small1(w21), splat(scalar::small0(PAD))));
-            let mut u = [w16, w17, w18, w19, w20, w21, w22, w23];
-            rounds(&mut s, &u, &EIGHTS[2]);
+            w[2] = [w16, w17, w18, w19, w20, w21, w22, w23];
             let w24 = add(add(small1(w22), w17), splat(PAD));
             let w25 = add(small1(w23), w18);
             let w26 = add(small1(w24), w19);
@@ -172,21 +136,19 @@ macro_rules! define_scan_batches {
             let w29 = add(small1(w27), w22);
             let w30 = add(add(small1(w28), w23), splat(scalar::small0(HASH_BITS)));
             let w31 = add(add(small1(w29), w24), add(small0(w16), splat(HASH_BITS)));
-            let mut v = [w24, w25, w26, w27, w28, w29, w30, w31];
-            rounds(&mut s, &v, &EIGHTS[3]);
-            next_rounds(&mut s, &mut u, &v, &EIGHTS[4]);
-            next_rounds(&mut s, &mut v, &u, &EIGHTS[5]);
-            next_rounds(&mut s, &mut u, &v, &EIGHTS[6]);
-            extend::<0>(&mut v, &u);
-            round::<56>(&mut s, add(v[0], splat(K[56])));
-            extend::<1>(&mut v, &u);
-            round_of_e::<57>(&mut s, add(v[1], splat(K[57])));
-            extend::<2>(&mut v, &u);
-            round_of_e::<58>(&mut s, add(v[2], splat(K[58])));
-            extend::<3>(&mut v, &u);
-            round_of_e::<59>(&mut s, add(v[3], splat(K[59])));
-            extend::<4>(&mut v, &u);
-            round_of_e::<60>(&mut s, add(v[4], splat(K[60])));
+            w[3] = [w24, w25, w26, w27, w28, w29, w30, w31];
+            let mut s = splat_each(INITIAL);
+            for group in 0..4 {
+                eight_times!(I: round::<I>(&mut s, add(w[group][I], splat(EIGHTS[group][I]))));
+            }
+            for group in 4..7 {
+                eight_times!(I: round::<I>(&mut s, add(extend::<I>(w, group), splat(EIGHTS[group][I]))));
+            }
+            round::<56>(&mut s, add(extend::<0>(w, 7), splat(K[56])));
+            round_of_e::<57>(&mut s, add(extend::<1>(w, 7), splat(K[57])));
+            round_of_e::<58>(&mut s, add(extend::<2>(w, 7), splat(K[58])));
+            round_of_e::<59>(&mut s, add(extend::<3>(w, 7), splat(K[59])));
+            round_of_e::<60>(&mut s, add(extend::<4>(w, 7), splat(K[60])));
             // Round 60 stores its new `e` at the index of its `d`; that value is the final `h`
             // (round 63).
             add(s[(64 + 3 - 60) % 8], splat(INITIAL[7]))
@@ -197,13 +159,16 @@ macro_rules! define_scan_batches {
         #[inline(never)]
         fn scan_batches(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
             let top = splat(prepared.top);
+            let mut inner = [[splat(0); 8]; 8];
+            let mut outer = inner;
+            outer[1] = splat_each([PAD, 0, 0, 0, 0, 0, 0, HASH_BITS]);
             for batch in 0..range.count.div_ceil(LANES) {
                 let first = range.first.wrapping_add(batch * LANES);
                 // The header stores the nonce little-endian, but SHA-256 words are big-endian.
                 let nonces = swap_bytes(add(splat(first), lane_indices()));
-                let inner = inner_sums(prepared, nonces);
+                inner_sums(prepared, nonces, &mut inner);
                 for version in &prepared.versions[..prepared.wanted] {
-                    let mut passed = at_most(swap_bytes(top_words(version, nonces, &inner)), top);
+                    let mut passed = at_most(swap_bytes(top_words(version, nonces, &inner, &mut outer)), top);
                     while passed != 0 {
                         on_candidate(version.number, first.wrapping_add(passed.trailing_zeros()))?;
                         passed &= passed - 1;
