@@ -52,7 +52,7 @@ bench-follow: #- Time a wallet's stream of changes with 100 and with 100,000 pay
 	$(CARGO) build --release --locked
 	python3 -B benches/long_chain/follow.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
 
-bench-growth: #- List the commands, RPC methods and routes whose cost grows faster than their answers
+bench-growth: #- Time every interface at a usual size and at ten times that; QUARRY_BEFORE adds an older binary
 	@deploy/setup
 	$(CARGO) build --release --locked
 	python3 -B benches/long_chain/growth.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)

@@ -36,9 +36,9 @@ class Quarry:
         return done.stdout
 
     @contextmanager
-    def up(self, *more: str) -> Iterator[Node]:
+    def up(self, *more: str, network: str = "long") -> Iterator[Node]:
         flags = ["--no-mine", "--no-mdns", "--listen=127.0.0.1:0", "--explorer-listen=127.0.0.1:0"]
-        command, cookie = ([*self.command, "up", *flags, *more], self.path / "long/.cookie")
+        command, cookie = ([*self.command, "up", *flags, *more], self.path / network / ".cookie")
         with self.log.open("wb") as log:
             try:
                 with running(command, "--rpc-listen=127.0.0.1:", cookie, log) as node:

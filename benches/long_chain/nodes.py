@@ -19,6 +19,17 @@ TIME_LIMIT = 3600
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
+def get(url: str, body: bytes | None = None) -> bytes:
+    """A body makes the request a POST."""
+    with OPENER.open(url, body, timeout=TIME_LIMIT) as response:
+        return bytes(response.read())
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        return int(free.getsockname()[1])
+
+
 def cpu_of(pid: int) -> float:
     """The CPU time of a running process, from the clock that `clock_getcpuclockid` would name."""
     return time.clock_gettime(~pid << 3 | 2)
@@ -88,8 +99,7 @@ class Node:
 def running(
     command: list[str], port_flag: str, cookie: Path, log: IO[bytes] | None = None
 ) -> Iterator[Node]:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = free_port()
     null, command = subprocess.DEVNULL, [*command, f"{port_flag}{port}"]
     with subprocess.Popen(command, stdin=null, stdout=log or null, stderr=log) as process:
         try:

@@ -1,10 +1,12 @@
-"""Every reading command, RPC method and route of a node, with arguments that fit its wallet."""
+"""The commands, RPC methods and routes of a node, with arguments that fit its wallet."""
 
 import hashlib
 from typing import Any
 
+import busy
 from datadir import OTHER_ADDRESS
 from nodes import Node
+from shapes import SCRIPT
 
 # The methods that change something or wait. Each other one is called, or the benchmark fails.
 NOT_READING = """
@@ -15,19 +17,24 @@ prioritisetransaction psbtbumpfee reconsiderblock reorg rescanblockchain restore
 submit unloadwallet waitfornewblock walletlock walletpassphrase
 """
 WITH_OR_WITHOUT_NODE = """
-status, get-balance, get-balance --address {miner}, get-balance --address {other}, list-addresses,
-wallet history, wallet phrase, print-blockchain, chain show,
-snapshot list, doctor, export-blocks --force {file}
+status, get-balance, get-balance --address {miner}, get-balance --address {busy}, list-addresses,
+wallet history, wallet phrase, print-blockchain, chain show, snapshot list, doctor,
+export-blocks --force {file}, create-wallet, send --to {other} --amount 0.01 --fee-rate 20
 """
-WITH_NODE = f"{WITH_OR_WITHOUT_NODE}, peers, health"
-WITHOUT_NODE = f"{WITH_OR_WITHOUT_NODE}, verify-chain"
+WITH_NODE = f"{WITH_OR_WITHOUT_NODE}, peers, health, rpc getblockcount, faucet {{other}}"
+WITHOUT_NODE = f"{WITH_OR_WITHOUT_NODE}, verify-chain, mine 1"
+# These read the whole chain, so their work may grow although they print little.
+WHOLE_CHAIN = ("export-blocks", "verify-chain")
 PAGES = """
 / /blocks /forks /peers /block/{block} /tx/{txid} /tx/{reward} /address/{miner} /search?q={txid:.12}
-/healthy /ready /metrics
+/address/{busy} /tx/{pending} /search?q={pending:.12} /faucet /healthy /ready /metrics
 """
 ESPLORA = {
     "tx/{txid}": " /status /hex /raw /merkle-proof /merkleblock-proof /outspend/0 /outspends",
     "address/{miner}": " /txs /txs/chain /txs/chain/{reward} /txs/mempool /utxo",
+    "address/{busy}": " /txs /txs/chain /txs/mempool /utxo",
+    "scripthash/{busy_hash}": "",
+    "tx/{pending}": " /status /outspends",
     "scripthash/{script_hash}": " /txs /txs/chain /txs/mempool /utxo",
     "block/{block}": " /header /status /txs /txids /txid/0 /raw",
     "blocks": " /50 /tip/height /tip/hash",
@@ -59,6 +66,8 @@ def examples(node: Node) -> dict[str, Any]:
         **dict.fromkeys(["filename", "label", "message"], ""),
         **dict.fromkeys(["conf_target", "height", "n"], 1),
         "blockhashes": [block["hash"]],
+        "busy": busy.ADDRESS,
+        "busy_hash": hashlib.sha256(SCRIPT).hexdigest(),
         "descriptor": descriptor,
         "hexstring": raw,
         "inputs": [],
@@ -89,6 +98,7 @@ def calls(node: Node, values: dict[str, Any]) -> dict[str, list[Any]]:
         "converttopsbt": [unfunded],
         "fundrawtransaction": [unfunded],
         "getaddressbalance of another's address": [OTHER_ADDRESS],
+        "getaddressbalance of the busy address": [busy.ADDRESS],
         "getblocktemplate": [{"rules": ["segwit"]}],
         "gettxspendingprevout": [values["spent"], {"mempool_only": False}],
         "joinpsbts": [[psbt, node.call("createpsbt", values["spent"], {})]],
@@ -103,4 +113,11 @@ def calls(node: Node, values: dict[str, Any]) -> dict[str, list[Any]]:
         name = method["name"]
         if name not in found and not name.startswith(tuple(NOT_READING.split())):
             found[name] = [values[it["name"]] for it in method["params"] if it.get("required")]
-    return found
+    return found | {
+        "getnewaddress": [],
+        "getrawchangeaddress": [],
+        "setlabel": [values["miner"], "miner"],
+        "sendtoaddress": [OTHER_ADDRESS, "0.01"],
+        "sendmany": ["", values["outputs"]],
+        "send": [values["outputs"]],
+    }
