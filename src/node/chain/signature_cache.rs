@@ -8,7 +8,7 @@ use quarry_core::consensus::{
     InputRange, RuleError, ScriptChecks, SharedScriptChecks, verify_input_ranges,
 };
 use quarry_core::keys::Hint;
-use quarry_core::primitives::Txid;
+use quarry_core::primitives::{CoinHasher, Txid};
 use quarry_core::util::caches;
 
 /// Approximate memory used by an entry besides its hints.
@@ -30,9 +30,9 @@ pub(crate) struct SignatureCache {
 /// Verified hints by txid: one per input, or none at all.
 #[derive(Debug, Default)]
 struct Generations {
-    young: HashMap<Txid, Box<[Hint]>>,
+    young: HashMap<Txid, Box<[Hint]>, CoinHasher>,
     young_bytes: usize,
-    old: HashMap<Txid, Box<[Hint]>>,
+    old: HashMap<Txid, Box<[Hint]>, CoinHasher>,
 }
 
 impl Generations {

@@ -56,10 +56,6 @@ impl AddressIndex {
         }
     }
 
-    pub(super) fn clear(&mut self) {
-        self.0.clear();
-    }
-
     /// Returns the satoshis that the mempool's transactions pay to an address and spend from it.
     pub(super) fn totals(&self, key: &PubkeyHash) -> (u128, u128) {
         let (mut received, mut spent) = (0_u128, 0_u128);

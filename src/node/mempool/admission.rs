@@ -343,14 +343,14 @@ impl Validator<'_> {
             let Some(ancestor) = self.graph.get(&txid) else {
                 continue;
             };
-            ancestor_size += ancestor.own.size;
-            let mut descendants = ancestor.descendants;
+            ancestor_size += ancestor.size();
+            let mut descendants = ancestor.descendants();
             if !replaced.all.is_empty() {
                 for evicted in self.graph.descendants_of(&txid) {
                     if let Some(evicted) = self.graph.get(&evicted)
                         && replaced.all.contains(&evicted.txid)
                     {
-                        descendants.subtract(&evicted.own);
+                        descendants.subtract(&evicted.own());
                     }
                 }
             }

@@ -52,8 +52,8 @@ pub(super) fn template(
         tx: Arc::clone(&entry.tx),
         txid: entry.txid,
         fee: entry.fee,
-        sigops: entry.own.sigops,
-        size: entry.own.size,
+        sigops: entry.sigops(),
+        size: entry.size(),
     });
     TemplateTransactions {
         tip,
@@ -105,7 +105,7 @@ fn select(graph: &TxGraph, max_bytes: u64, max_sigops: u64) -> Vec<&Entry> {
         };
         selection.order.remove(&best);
         let needed = selection.needed.get(&best.txid);
-        let package = needed.copied().unwrap_or(entry.ancestors);
+        let package = needed.copied().unwrap_or(entry.ancestors());
         let (bytes, sigops) = (max_bytes - selection.size, max_sigops - selection.sigops);
         if package.size > bytes || package.sigops > sigops {
             selection.too_large.insert(best.txid);
@@ -129,23 +129,23 @@ impl<'a> Selection<'a> {
     fn take(&mut self, graph: &'a TxGraph, entry: &'a Entry, package: &Package) {
         self.size += package.size;
         self.sigops += package.sigops;
-        if entry.parents.is_empty() && entry.children.is_empty() {
+        if entry.parents().is_empty() && entry.children().is_empty() {
             self.chosen.push(entry);
             return;
         }
-        let ancestors = graph.ancestors_of(&entry.parents);
+        let ancestors = graph.ancestors_of(entry.parents());
         let mut group: Vec<&Entry> = ancestors
             .iter()
             .filter(|txid| !self.taken.contains(*txid))
             .filter_map(|txid| graph.get(txid))
             .collect();
         group.push(entry);
-        group.sort_by_key(|entry| (entry.ancestors.count, entry.arrival));
+        group.sort_by_key(|entry| (entry.ancestors().count, entry.arrival));
         for entry in &group {
             self.taken.insert(entry.txid);
             if let Some(needed) = self.needed.remove(&entry.txid) {
                 self.order
-                    .remove(&entry.rank(mining_rate(&entry.own, &needed)));
+                    .remove(&entry.rank(mining_rate(&entry.own(), &needed)));
             }
         }
         for entry in &group {
@@ -163,12 +163,12 @@ impl<'a> Selection<'a> {
             let Some(entry) = graph.get(&descendant) else {
                 continue;
             };
-            let needed = self.needed.entry(descendant).or_insert(entry.ancestors);
+            let needed = self.needed.entry(descendant).or_insert(entry.ancestors());
             self.order
-                .remove(&entry.rank(mining_rate(&entry.own, needed)));
-            needed.subtract(&taken.own);
+                .remove(&entry.rank(mining_rate(&entry.own(), needed)));
+            needed.subtract(&taken.own());
             self.order
-                .insert(entry.rank(mining_rate(&entry.own, needed)));
+                .insert(entry.rank(mining_rate(&entry.own(), needed)));
         }
     }
 }

@@ -39,7 +39,7 @@ fn bucket(txid: &Txid, count: usize) -> usize {
 }
 
 fn pays(entry: &Entry, min_fee_rate: u64) -> bool {
-    min_fee_rate == 0 || entry.own.rate().per_kilobyte() >= min_fee_rate
+    min_fee_rate == 0 || entry.own().rate().per_kilobyte() >= min_fee_rate
 }
 
 fn digests(graph: &TxGraph, count: usize, min_fee_rate: u64) -> Vec<u64> {
@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn evicted_transactions_are_not_listed() {
         let (full, small) = (mempool(0..COUNT), mempool(COUNT / 2..COUNT));
-        let rates = small.pool.graph().iter().map(|entry| entry.own.rate());
+        let rates = small.pool.graph().iter().map(|entry| entry.own().rate());
         let min_fee_rate = rates.min().unwrap().per_kilobyte();
         assert_eq!(listed(&full, &summary(&small, min_fee_rate), 0), []);
     }

@@ -11,8 +11,8 @@ use super::rate::{FeeRate, Rank};
 use crate::events::MempoolEvent;
 
 /// Memory per entry beyond its serialized size: structs, index slots (indexes may be half empty)
-/// and allocator overhead. Rounded up from measurements, so that real memory use stays within the
-/// mempool's limit.
+/// and allocator overhead. It allows for relatives and for every index, so that real memory use
+/// stays within the mempool's limit.
 const ENTRY_OVERHEAD: u64 = 1700;
 /// Memory per input beyond its serialized size: the spent coin and its slots in the spender and
 /// address indexes.
@@ -53,6 +53,22 @@ pub struct Package {
 }
 
 impl Package {
+    const EMPTY: Self = Self {
+        count: 0,
+        size: 0,
+        sigops: 0,
+        fee: 0,
+    };
+
+    fn of_one(size: u64, sigops: u64, fee: Amount, fee_delta: i64) -> Self {
+        Self {
+            count: 1,
+            size,
+            sigops,
+            fee: i128::from(fee.units()) + i128::from(fee_delta),
+        }
+    }
+
     /// Returns the fee rate of the whole set.
     pub(crate) fn rate(&self) -> FeeRate {
         FeeRate::new(self.fee, self.size)
@@ -150,12 +166,7 @@ impl Candidate {
 
     /// Returns the totals for this transaction alone, using its modified fee.
     pub(super) fn sums(&self) -> Package {
-        Package {
-            count: 1,
-            size: self.size,
-            sigops: self.sigops,
-            fee: i128::from(self.fee.units()) + i128::from(self.priority),
-        }
+        Package::of_one(self.size, self.sigops, self.fee, self.priority)
     }
 }
 
@@ -176,10 +187,10 @@ pub(super) struct Entry {
     pub(super) fee: Amount,
     /// Fee delta from `prioritisetransaction`, in satoshis.
     pub(super) priority: i64,
-    /// Totals for this transaction alone.
-    pub(super) own: Package,
+    size: u32,
+    sigops: u32,
     /// The coins it spends, in input order.
-    pub(super) spent: Vec<Coin>,
+    pub(super) spent: Box<[Coin]>,
     /// Arrival time in Unix seconds.
     pub(super) time: u64,
     /// Tip height at arrival.
@@ -189,49 +200,109 @@ pub(super) struct Entry {
     pub(super) relay: bool,
     /// Sequence number in arrival order.
     pub(super) arrival: i64,
-    /// In-mempool parents.
+    /// `None` until the entry has a relative. Most never do, and are a third of the size without it.
+    family: Option<Box<Family>>,
+}
+
+/// An entry's links to other entries, and its totals with them.
+#[derive(Debug, Clone)]
+pub(super) struct Family {
     pub(super) parents: BTreeSet<Txid>,
-    /// In-mempool children.
     pub(super) children: BTreeSet<Txid>,
-    /// Totals for this transaction and its in-mempool ancestors.
+    /// Totals for the in-mempool ancestors, without the entry itself.
     pub(super) ancestors: Package,
-    /// Totals for this transaction and its in-mempool descendants.
+    /// Totals for the in-mempool descendants, without the entry itself.
     pub(super) descendants: Package,
 }
 
+static NO_FAMILY: Family = Family {
+    parents: BTreeSet::new(),
+    children: BTreeSet::new(),
+    ancestors: Package::EMPTY,
+    descendants: Package::EMPTY,
+};
+
 impl Entry {
     pub(super) fn new(candidate: Candidate, arrival: i64) -> Self {
-        let own = candidate.sums();
-        Self {
+        let narrow = |value| u32::try_from(value).expect("a transaction fits in a block");
+        let mut entry = Self {
             tx: candidate.tx,
             txid: candidate.txid,
             fee: candidate.fee,
             priority: candidate.priority,
-            own,
-            spent: candidate.spent,
+            size: narrow(candidate.size),
+            sigops: narrow(candidate.sigops),
+            spent: candidate.spent.into(),
             time: candidate.time,
             height: candidate.height,
             local: candidate.local,
             relay: candidate.relay,
             arrival,
-            parents: candidate.parents,
-            children: BTreeSet::new(),
-            ancestors: own,
-            descendants: own,
+            family: None,
+        };
+        if !candidate.parents.is_empty() {
+            entry.family_mut().parents = candidate.parents;
         }
+        entry
+    }
+
+    fn family(&self) -> &Family {
+        self.family.as_deref().unwrap_or(&NO_FAMILY)
+    }
+
+    pub(super) fn family_mut(&mut self) -> &mut Family {
+        self.family.get_or_insert_with(|| NO_FAMILY.clone().into())
+    }
+
+    /// Returns the in-mempool parents.
+    pub(super) fn parents(&self) -> &BTreeSet<Txid> {
+        &self.family().parents
+    }
+
+    /// Returns the in-mempool children.
+    pub(super) fn children(&self) -> &BTreeSet<Txid> {
+        &self.family().children
+    }
+
+    /// Returns the serialized size in bytes.
+    pub(super) fn size(&self) -> u64 {
+        self.size.into()
+    }
+
+    pub(super) fn sigops(&self) -> u64 {
+        self.sigops.into()
+    }
+
+    /// Returns the totals for this transaction alone.
+    pub(super) fn own(&self) -> Package {
+        Package::of_one(self.size(), self.sigops(), self.fee, self.priority)
+    }
+
+    /// Returns the totals for this transaction and its in-mempool ancestors.
+    pub(super) fn ancestors(&self) -> Package {
+        let mut totals = self.own();
+        totals.add(&self.family().ancestors);
+        totals
+    }
+
+    /// Returns the totals for this transaction and its in-mempool descendants.
+    pub(super) fn descendants(&self) -> Package {
+        let mut totals = self.own();
+        totals.add(&self.family().descendants);
+        totals
     }
 
     /// Returns the sort key for mining, the ancestor score: the lower of the ancestor fee rate and
     /// the entry's own, so that a child gains nothing from a high-fee parent (Bitcoin Core,
     /// `CompareTxMemPoolEntryByAncestorFee`).
     pub(super) fn mining_rank(&self) -> Rank {
-        self.rank(mining_rate(&self.own, &self.ancestors))
+        self.rank(mining_rate(&self.own(), &self.ancestors()))
     }
 
     /// Returns the sort key for eviction, the descendant score: the higher of the descendant fee
     /// rate and the entry's own (Bitcoin Core, `CompareTxMemPoolEntryByDescendantScore`).
     pub(super) fn eviction_rank(&self) -> Rank {
-        self.rank(self.own.rate().max(self.descendants.rate()))
+        self.rank(self.own().rate().max(self.descendants().rate()))
     }
 
     pub(super) const fn rank(&self, rate: FeeRate) -> Rank {
@@ -244,16 +315,13 @@ impl Entry {
 
     /// Returns the totals for this transaction alone, using its base fee.
     pub(super) fn base_totals(&self) -> Package {
-        Package {
-            fee: self.fee.units().into(),
-            ..self.own
-        }
+        Package::of_one(self.size(), self.sigops(), self.fee, 0)
     }
 
     /// Returns an upper estimate of the entry's memory use, in bytes.
     pub(super) fn usage(&self) -> u64 {
         let (inputs, outputs) = (self.tx.inputs.len() as u64, self.tx.outputs.len() as u64);
-        ENTRY_OVERHEAD + self.own.size + inputs * INPUT_OVERHEAD + outputs * OUTPUT_OVERHEAD
+        ENTRY_OVERHEAD + self.size() + inputs * INPUT_OVERHEAD + outputs * OUTPUT_OVERHEAD
     }
 
     pub(super) fn outpoints(&self) -> impl Iterator<Item = OutPoint> {
@@ -294,15 +362,15 @@ impl Entry {
             txid: self.txid,
             fee: self.fee,
             priority: self.priority,
-            size: self.own.size,
-            sigops: self.own.sigops,
+            size: self.size(),
+            sigops: self.sigops(),
             time: self.time,
             height: self.height,
             local: self.local,
-            depends: self.parents.iter().copied().collect(),
-            spent_by: self.children.iter().copied().collect(),
-            ancestors: self.ancestors,
-            descendants: self.descendants,
+            depends: self.parents().iter().copied().collect(),
+            spent_by: self.children().iter().copied().collect(),
+            ancestors: self.ancestors(),
+            descendants: self.descendants(),
         }
     }
 }

@@ -51,7 +51,7 @@ impl RollingMinFee {
             };
             let rate = graph
                 .get(&worst.txid)
-                .map_or(0, |entry| entry.descendants.rate().per_kilobyte());
+                .map_or(0, |entry| entry.descendants().rate().per_kilobyte());
             let raised = rate
                 .saturating_add(policy.incremental_fee)
                 .max(self.rate_at(graph, policy, now));

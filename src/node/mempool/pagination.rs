@@ -81,10 +81,7 @@ pub(super) fn page(
         };
         let package = graph.with_ancestors(&rank.txid);
         let package: Vec<&Entry> = package.into_iter().filter(is_new).collect();
-        let size: u64 = package
-            .iter()
-            .map(|entry| entry.own.size.max(min_size))
-            .sum();
+        let size: u64 = package.iter().map(|entry| entry.size().max(min_size)).sum();
         if bytes + size > max_bytes {
             let is_too_large = page.transactions.is_empty();
             page.next = if is_too_large {
@@ -157,7 +154,7 @@ mod tests {
                     .sum();
                 assert!(bytes <= count * size);
                 for (txid, _) in &page.transactions {
-                    let parents = &model.pool.graph().entries()[txid].parents;
+                    let parents = model.pool.graph().entries()[txid].parents();
                     assert!(parents.is_subset(&sent.iter().copied().collect()));
                     sent.insert(*txid);
                 }

@@ -6,6 +6,8 @@ use quarry_core::primitives::Txid;
 
 /// A fee rate stored as a fraction, so that comparisons never round.
 #[derive(Debug, Clone, Copy)]
+// The alignment of `i128` would add 16 bytes to each `Rank`.
+#[repr(Rust, packed(8))]
 pub(crate) struct FeeRate {
     /// Satoshis. Wide enough for any sum of fees; negative if a fee delta makes it so.
     fee: i128,

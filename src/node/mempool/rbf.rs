@@ -57,7 +57,7 @@ pub(super) fn replaced_by(
 /// twice.
 fn check_replaced_count(graph: &TxGraph, direct: &BTreeSet<Txid>) -> Result<(), RejectError> {
     let conflicts = direct.iter().filter_map(|txid| graph.get(txid));
-    let found = conflicts.map(|entry| entry.descendants.count).sum();
+    let found = conflicts.map(|entry| entry.descendants().count).sum();
     let limit = MAX_REPLACED;
     if found > limit {
         return Err(RejectError::TooManyReplaced { found, limit });
@@ -77,7 +77,7 @@ fn check_parents(
         .direct
         .iter()
         .filter_map(|txid| graph.get(txid))
-        .flat_map(|entry| &entry.parents)
+        .flat_map(|entry| entry.parents())
         .collect();
     for parent in parents {
         if replaced.all.contains(parent) {
@@ -102,11 +102,11 @@ pub(super) fn check_replacement_fee(
 ) -> Result<(), RejectError> {
     for txid in &replaced.direct {
         if let Some(entry) = graph.get(txid) {
-            check_rate(sums, txid, &entry.own)?;
+            check_rate(sums, txid, &entry.own())?;
         }
     }
     let evicted = replaced.all.iter().filter_map(|txid| graph.get(txid));
-    let evicted_fees: i128 = evicted.map(|entry| entry.own.fee).sum();
+    let evicted_fees: i128 = evicted.map(|entry| entry.own().fee).sum();
     let required = evicted_fees + i128::from(fee_at(policy.incremental_fee, sums.size));
     if sums.fee < required {
         let required = u64::try_from(required)
@@ -136,14 +136,14 @@ pub(super) fn check_descendant_rates(
         let Some(entry) = graph.get(txid) else {
             continue;
         };
-        let mut package = entry.own;
-        for ancestor in graph.ancestors_of(&entry.parents) {
+        let mut package = entry.own();
+        for ancestor in graph.ancestors_of(entry.parents()) {
             // Skip a surviving ancestor that pays at least the replacement's rate: it would be
             // mined first anyway.
             if let Some(ancestor) = graph.get(&ancestor)
-                && (replaced.all.contains(&ancestor.txid) || ancestor.own.rate() < rate)
+                && (replaced.all.contains(&ancestor.txid) || ancestor.own().rate() < rate)
             {
-                package.add(&ancestor.own);
+                package.add(&ancestor.own());
             }
         }
         check_rate(sums, txid, &package)?;

@@ -1,12 +1,13 @@
 //! A shared copy of the txid index, for readers that cannot wait while the mempool thread spends
 //! milliseconds on a batch.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use quarry_core::primitives::{Transaction, Txid};
 
 use super::difference::digest_term;
+use super::graph::TxidMap;
 use crate::events::MempoolEvent;
 
 /// The mempool's transactions as of the last published event. Clones share the same data.
@@ -15,7 +16,7 @@ pub(super) struct ReadView(Arc<RwLock<Contents>>);
 
 #[derive(Debug, Default)]
 struct Contents {
-    all: HashMap<Txid, Arc<Transaction>>,
+    all: TxidMap<Arc<Transaction>>,
     /// The digest of `all`.
     digest: u64,
     /// Local transactions that have not been sent to any peer.

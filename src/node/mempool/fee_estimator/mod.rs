@@ -11,6 +11,7 @@ use std::collections::HashMap;
 
 use quarry_core::primitives::Txid;
 
+use super::difference::digest_term;
 use super::graph::TxGraph;
 use super::policy::Policy;
 
@@ -56,7 +57,7 @@ struct Bucket {
 /// A mempool transaction whose confirmation time is being measured.
 #[derive(Debug, Clone, Copy)]
 struct TrackedTx {
-    bucket: usize,
+    bucket: u8,
     rate: u64,
     /// Tip height at arrival.
     height: u32,
@@ -77,7 +78,8 @@ enum TargetResult {
 #[derive(Debug)]
 pub(super) struct Estimator {
     buckets: Vec<Bucket>,
-    tracked: HashMap<Txid, TrackedTx>,
+    /// By the start of the txid, which halves the size. A collision only loses a sample.
+    tracked: HashMap<u64, TrackedTx>,
     height: u32,
     blocks: u32,
 }
@@ -134,11 +136,11 @@ impl Estimator {
     /// Starts tracking a new transaction that has no unconfirmed parents. `rate` is in sat/kvB.
     pub(super) fn arrived(&mut self, txid: Txid, rate: u64, height: u32) {
         let tracked = TrackedTx {
-            bucket: bucket_of(rate),
+            bucket: u8::try_from(bucket_of(rate)).expect("there are few buckets"),
             rate,
             height,
         };
-        self.tracked.insert(txid, tracked);
+        self.tracked.insert(digest_term(&txid), tracked);
     }
 
     /// Decays the statistics for a new block; call [`Estimator::confirmed`] for its transactions
@@ -174,7 +176,7 @@ impl Estimator {
     /// Records that a transaction left the mempool unconfirmed. It counts as a failure for its fee
     /// rate if it missed at least one block.
     pub(super) fn dropped(&mut self, txid: &Txid) {
-        match self.tracked.get(txid) {
+        match self.tracked.get(&digest_term(txid)) {
             Some(tracked) if tracked.height < self.height => {
                 self.record_exit(txid);
             }
@@ -184,16 +186,16 @@ impl Estimator {
 
     /// Stops tracking a transaction without recording an outcome.
     pub(super) fn forget(&mut self, txid: &Txid) {
-        self.tracked.remove(txid);
+        self.tracked.remove(&digest_term(txid));
     }
 
     /// Counts a transaction as having left the mempool. Returns its bucket and arrival height.
     fn record_exit(&mut self, txid: &Txid) -> Option<(usize, u32)> {
-        let tracked = self.tracked.remove(txid)?;
-        let bucket = &mut self.buckets[tracked.bucket];
+        let tracked = self.tracked.remove(&digest_term(txid))?;
+        let bucket = &mut self.buckets[usize::from(tracked.bucket)];
         bucket.total += 1.0;
         bucket.rate_sum += as_f64(tracked.rate);
-        Some((tracked.bucket, tracked.height))
+        Some((tracked.bucket.into(), tracked.height))
     }
 
     /// Returns the lowest fee rate at and above which transactions confirmed within `target`
@@ -249,7 +251,7 @@ impl Estimator {
         let mut counts = vec![0.0; BUCKETS];
         for tracked in self.tracked.values() {
             if self.height.saturating_sub(tracked.height) >= target {
-                counts[tracked.bucket] += 1.0;
+                counts[usize::from(tracked.bucket)] += 1.0;
             }
         }
         counts
@@ -264,7 +266,7 @@ fn backlog_rate(graph: &TxGraph, policy: &Policy, capacity: u64) -> Option<u64> 
     }
     let mut size = 0;
     for rank in graph.by_ancestor_score().iter().rev() {
-        size += graph.get(&rank.txid).map_or(0, |entry| entry.own.size);
+        size += graph.get(&rank.txid).map_or(0, |entry| entry.size());
         if size > capacity {
             let step = policy.incremental_fee;
             return Some(rank.rate.per_kilobyte().saturating_add(step));

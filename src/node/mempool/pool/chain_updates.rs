@@ -29,7 +29,7 @@ impl Pool {
         }
         // If little stays, it is faster to index that again.
         let confirmed = block.txids().iter().filter_map(|it| self.graph.get(it));
-        let confirmed_size: u64 = confirmed.map(|entry| entry.own.size).sum();
+        let confirmed_size: u64 = confirmed.map(|entry| entry.size()).sum();
         let confirms_most = 3 * confirmed_size > 2 * self.graph.total().size;
         if confirms_most {
             self.graph.clear_ordered_indexes();
@@ -55,8 +55,8 @@ impl Pool {
         let Some(entry) = self.graph.get(txid) else {
             return;
         };
-        let mut confirmed = self.graph.ancestors_of(&entry.parents);
-        confirmed.sort_by_key(|txid| self.graph.entries()[txid].ancestors.count);
+        let mut confirmed = self.graph.ancestors_of(entry.parents());
+        confirmed.sort_by_key(|txid| self.graph.entries()[txid].ancestors().count);
         confirmed.push(*txid);
         for txid in confirmed {
             self.estimator.confirmed(&txid, height);

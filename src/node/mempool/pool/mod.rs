@@ -176,7 +176,7 @@ impl Pool {
     pub(super) fn finish_insert(&mut self, added: &[Txid], now: u64) {
         let evicted = self.trim_to_size(now);
         for entry in added.iter().filter_map(|txid| self.graph.get(txid)) {
-            if entry.parents.is_empty() {
+            if entry.parents().is_empty() {
                 let rate = entry.base_totals().rate().per_kilobyte();
                 self.estimator.arrived(entry.txid, rate, entry.height);
             }
@@ -216,7 +216,7 @@ impl Pool {
     /// Returns a transaction's in-mempool ancestors, parents before children.
     pub(crate) fn ancestors(&self, txid: &Txid) -> Option<Vec<EntryInfo>> {
         let entry = self.graph.get(txid)?;
-        Some(self.infos(&self.graph.ancestors_of(&entry.parents)))
+        Some(self.infos(&self.graph.ancestors_of(entry.parents())))
     }
 
     /// Returns a transaction's in-mempool descendants, parents before children.
@@ -330,13 +330,7 @@ impl Pool {
         let Some(oldest) = now.checked_sub(self.policy.expiry) else {
             return;
         };
-        let old: Vec<Txid> = self
-            .graph
-            .iter()
-            .filter(|entry| entry.time < oldest)
-            .map(|entry| entry.txid)
-            .collect();
-        for txid in old {
+        for txid in self.graph.expired(oldest) {
             self.remove_with_descendants(&txid, RemovalReason::Expired);
         }
     }

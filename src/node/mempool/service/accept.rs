@@ -48,7 +48,7 @@ impl Acceptor<'_> {
         Some(Accepted {
             txid: *txid,
             fee: entry.fee,
-            size: entry.own.size,
+            size: entry.size(),
             newly: false,
         })
     }

@@ -261,8 +261,8 @@ impl Model {
                 match entries.get(&outpoint.txid) {
                     Some(parent) => {
                         assert!(
-                            entry.parents.contains(&outpoint.txid)
-                                && parent.children.contains(txid)
+                            entry.parents().contains(&outpoint.txid)
+                                && parent.children().contains(txid)
                         );
                         assert!(!self.coins.contains_key(&outpoint));
                     }
@@ -274,15 +274,15 @@ impl Model {
             }
             assert!(
                 entry
-                    .parents
+                    .parents()
                     .iter()
-                    .all(|parent| entries[parent].children.contains(txid))
+                    .all(|parent| entries[parent].children().contains(txid))
             );
             assert!(
                 entry
-                    .children
+                    .children()
                     .iter()
-                    .all(|child| entries[child].parents.contains(txid))
+                    .all(|child| entries[child].parents().contains(txid))
             );
             for (vout, _) in (0..).zip(&entry.tx.outputs) {
                 assert!(
@@ -320,20 +320,20 @@ impl Model {
         let entries = self.pool.graph().entries();
         let sum = |ids: &HashSet<Txid>| {
             ids.iter().fold(Package::default(), |mut sum, txid| {
-                sum.add(&entries[txid].own);
+                sum.add(&entries[txid].own());
                 sum
             })
         };
         for (txid, entry) in entries {
             let up = closure(*txid, |txid| {
-                entries[txid].parents.iter().copied().collect()
+                entries[txid].parents().iter().copied().collect()
             });
             let down = closure(*txid, |txid| {
-                entries[txid].children.iter().copied().collect()
+                entries[txid].children().iter().copied().collect()
             });
-            assert_eq!(entry.ancestors, sum(&up));
-            assert_eq!(entry.descendants, sum(&down));
-            assert_eq!(entry.own.size, entry.tx.encoded_len() as u64);
+            assert_eq!(entry.ancestors(), sum(&up));
+            assert_eq!(entry.descendants(), sum(&down));
+            assert_eq!(entry.size(), entry.tx.encoded_len() as u64);
         }
         let mut total = sum(&entries.keys().copied().collect());
         total.fee -= entries
@@ -343,18 +343,12 @@ impl Model {
         assert_eq!(self.pool.graph().total(), total);
         assert_eq!(
             self.pool.graph().usage(),
-            entries
-                .values()
-                .map(super::super::entry::Entry::usage)
-                .sum::<u64>()
+            entries.values().map(|entry| entry.usage()).sum::<u64>()
         );
-        let mining: BTreeSet<_> = entries
-            .values()
-            .map(super::super::entry::Entry::mining_rank)
-            .collect();
+        let mining: BTreeSet<_> = entries.values().map(|entry| entry.mining_rank()).collect();
         let eviction: BTreeSet<_> = entries
             .values()
-            .map(super::super::entry::Entry::eviction_rank)
+            .map(|entry| entry.eviction_rank())
             .collect();
         assert_eq!(
             (

@@ -437,6 +437,24 @@ fn expiry_removes_old_transactions_and_descendants() {
     assert_eq!(model.ids(), [other.txid()].into());
 }
 
+/// A downloaded or reloaded transaction is older than those that the last check has seen.
+#[test]
+fn each_transaction_expires_on_time_in_any_order_of_arrival() {
+    let mut model = model();
+    let expiry = Policy::default().expiry;
+    let txs = [0, 1, 2].map(|n| make_tx(&[initial_coin(n)], &[COIN_VALUE]));
+    for (tx, time) in txs.iter().zip([2, 0, 1]) {
+        model.now = NOW + time;
+        model.submit(tx).unwrap();
+        model.pool.expire(model.now);
+    }
+    let left = [0, 1, 2, 3].map(|late| {
+        model.pool.expire(NOW + expiry + late);
+        model.pool.len()
+    });
+    assert_eq!(left, [3, 2, 1, 0]);
+}
+
 /// Covers scenario T14.
 #[test]
 fn each_policy_limit_has_its_reject_reason() {
