@@ -1,7 +1,7 @@
 //! The mempool: unconfirmed transactions, admission policy and block transaction selection.
 //!
 //! [`Pool`] holds the state. It takes the time and the chain's coins as arguments, so that a
-//! simulator can drive it. [`spawn`] starts the `mempool` thread, which owns the pool, follows
+//! simulator can drive it. [`spawn`] starts the `mempool` thread, which changes the pool, follows
 //! chain events and serves [`MempoolHandle`]s. The thread exits on [`MempoolHandle::stop`] or when
 //! the last handle is dropped; join it with [`MempoolTask::join`].
 //!

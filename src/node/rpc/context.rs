@@ -130,7 +130,9 @@ impl RpcContext {
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Result<(T, ChainReader), RpcError> {
-        futures::executor::block_on(self.mempool.query_with_view(query)).ok_or_else(stopped)
+        self.mempool
+            .query_with_view_blocking(query)
+            .ok_or_else(stopped)
     }
 
     /// The node's Unix time, which `setmocktime` can override.

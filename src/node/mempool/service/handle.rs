@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use futures::executor::block_on;
 use quarry_core::primitives::{
     Amount, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid,
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::shared_pool::SharedPool;
 use crate::chain::{ChainReader, Clock, system_clock};
 use crate::mempool::addresses::AddressDelta;
 use crate::mempool::block_assembly::TemplateTransactions;
@@ -143,15 +145,16 @@ pub(in crate::mempool) enum Command {
 
 /// A cloneable handle to the mempool thread.
 ///
-/// The thread answers each query after applying all chain events published before it. Once the
-/// thread has stopped, queries return empty results and submissions fail with
-/// [`RejectError::Stopped`].
+/// Each query runs after all chain events published before it are applied. Once the thread has
+/// stopped, queries return empty results and submissions fail with [`RejectError::Stopped`].
 ///
 /// # Panics
 /// The `_blocking` methods panic if called from within an async runtime.
 #[derive(Clone)]
 pub struct MempoolHandle {
     pub(in crate::mempool) commands: mpsc::Sender<Command>,
+    /// Weak, because it keeps the database open.
+    pub(in crate::mempool) pool: Weak<SharedPool>,
     pub(in crate::mempool) changed: watch::Receiver<u64>,
     pub(in crate::mempool) clock: Clock,
     pub(in crate::mempool) read_view: ReadView,
@@ -173,11 +176,7 @@ macro_rules! query {
 
         #[doc = concat!("Blocking form of [`Self::", stringify!($name), "`].")]
         pub fn $blocking(&self, $($arg: $type),*) -> $output {
-            let (query, response) = query_command(move |$pool: &Pool| $body);
-            match self.commands.blocking_send(query) {
-                Ok(()) => response.blocking_recv().unwrap_or_default(),
-                Err(_) => <$output>::default(),
-            }
+            self.query_blocking(move |$pool: &Pool| $body).unwrap_or_default()
         }
     };
 }
@@ -326,21 +325,16 @@ impl MempoolHandle {
 
     /// Returns mempool statistics, or `None` once the mempool has stopped.
     pub async fn info(&self) -> Option<MempoolInfo> {
-        let (query, response) = self.info_command();
+        let now = (self.clock)();
+        let (query, response) = query_command(move |pool| pool.info(now));
         self.commands.send(query).await.ok()?;
         response.await.ok()
     }
 
     /// Blocking form of [`Self::info`].
     pub fn info_blocking(&self) -> Option<MempoolInfo> {
-        let (query, response) = self.info_command();
-        self.commands.blocking_send(query).ok()?;
-        response.blocking_recv().ok()
-    }
-
-    fn info_command(&self) -> (Command, oneshot::Receiver<MempoolInfo>) {
         let now = (self.clock)();
-        query_command(move |pool| pool.info(now))
+        self.query_blocking(move |pool| pool.info(now))
     }
 
     query! {
@@ -460,12 +454,25 @@ impl MempoolHandle {
         }
     }
 
-    /// Runs `query` on the mempool thread. Returns `None` once the thread has stopped.
+    /// Blocking form of [`Self::query_with_view`].
+    pub(crate) fn query_with_view_blocking<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&Pool) -> T + Send + 'static,
+    ) -> Option<(T, ChainReader)> {
+        let tried = self.pool.upgrade()?.try_query(query);
+        tried.map_or_else(|query| block_on(self.query_with_view(query)), Some)
+    }
+
+    /// Runs `query`, on this thread if the mempool thread is idle. Returns `None` once that thread has
+    /// stopped.
     pub(crate) fn query_blocking<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Option<T> {
-        let (query, response) = query_command(query);
+        let (query, response) = match self.pool.upgrade()?.try_query(query) {
+            Ok((result, _)) => return Some(result),
+            Err(query) => query_command(query),
+        };
         self.commands.blocking_send(query).ok()?;
         response.blocking_recv().ok()
     }

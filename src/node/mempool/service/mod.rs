@@ -1,4 +1,4 @@
-//! The `mempool` OS thread, which is the sole owner of the [`Pool`].
+//! The `mempool` OS thread, which alone changes the [`Pool`].
 //!
 //! It runs a single-threaded runtime that waits for commands, chain events and verified batches.
 //! Published chain events are applied before each query or submission. Scripts are verified on the
@@ -10,6 +10,7 @@ mod batch;
 pub(super) mod handle;
 mod load;
 mod orphans;
+mod shared_pool;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -27,6 +28,7 @@ use quarry_core::consensus::RuleError;
 use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_priority};
 use quarry_core::primitives::{Coin, OutPoint};
 use quarry_core::util::log;
+use shared_pool::{SharedPool, view_if_current};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinError;
 
@@ -137,9 +139,11 @@ fn start(
     // missed.
     let events = chain.events().subscribe();
     let read_view = ReadView::default();
+    let pool = Pool::new(policy, chain.reader().tip().hash);
+    let shared = Arc::new(SharedPool::new(pool, chain.clone()));
+    let pool = Arc::downgrade(&shared);
     let task = Task {
         read_view: read_view.clone(),
-        pool: Pool::new(policy, chain.reader().tip().hash),
         reader: chain.reader().clone(),
         chain,
         clock: Arc::clone(&clock),
@@ -150,16 +154,16 @@ fn start(
         verifier: ScriptVerifier::new(cores),
         is_busy: false,
         revision: 0,
-        last_expiry: 0,
     };
     let thread = thread::Builder::new()
         .name("mempool".into())
         .spawn(move || {
             let _alive = alive;
-            runtime.block_on(task.run(receiver))
+            runtime.block_on(task.run(shared, receiver))
         })?;
     let handle = MempoolHandle {
         commands,
+        pool,
         changed: watch,
         clock,
         read_view,
@@ -168,9 +172,16 @@ fn start(
     Ok((handle, MempoolTask { thread, ended }))
 }
 
-/// The state of the mempool thread.
+/// What the mempool thread has woken up for.
+enum Work {
+    Events,
+    Verified(Box<Result<Batch, JoinError>>),
+    Command(Command),
+    Background,
+}
+
+/// The state of the mempool thread, besides the pool.
 struct Task {
-    pool: Pool,
     read_view: ReadView,
     chain: ChainHandle,
     reader: ChainReader,
@@ -184,66 +195,85 @@ struct Task {
     is_busy: bool,
     /// Counts chain events. A batch's coins are read again if the count has changed.
     revision: u64,
-    /// Unix time of the last expiry check after a submission. The check reads every entry, so it
-    /// runs once a second at most.
-    last_expiry: u64,
 }
 
 impl Task {
-    async fn run(mut self, mut commands: mpsc::Receiver<Command>) -> Result<(), MempoolError> {
-        self.loader.load(&mut self.pool, self.reader.tip().height);
+    async fn run(
+        mut self,
+        shared: Arc<SharedPool>,
+        mut commands: mpsc::Receiver<Command>,
+    ) -> Result<(), MempoolError> {
+        let mut state = shared.write().await;
+        self.loader.load(&mut state.pool, self.reader.tip().height);
         loop {
-            tokio::select! {
-                event = self.events.next() => {
-                    self.on_event(event)?;
-                    self.drain()?;
+            let has_background_work = self.has_background_work(&state.pool);
+            state.next_event = Some(self.events.position());
+            drop(state);
+            let work = tokio::select! {
+                () = self.events.readable() => Work::Events,
+                Some(batch) = self.verifier.join_next() => Work::Verified(batch.into()),
+                command = commands.recv(), if self.verifier.batches_in_flight() < MAX_BATCHES_IN_FLIGHT => {
+                    Work::Command(command.unwrap_or(Command::Stop))
                 }
-                Some(batch) = self.verifier.join_next() => self.on_verified(batch).await?,
-                command = commands.recv(), if self.verifier.batches_in_flight() < MAX_BATCHES_IN_FLIGHT => match command {
-                    None | Some(Command::Stop) => break,
-                    Some(command) => {
-                        self.is_busy = !commands.is_empty();
-                        self.on_command(command).await?;
-                    }
-                },
-                () = std::future::ready(()), if self.has_background_work() => self.run_background_work().await?,
+                () = std::future::ready(()), if has_background_work => Work::Background,
+            };
+            state = shared.write().await;
+            // An error or a panic leaves the pool closed to other threads.
+            state.next_event = None;
+            let pool = &mut state.pool;
+            match work {
+                Work::Events => self.drain(pool)?,
+                Work::Verified(batch) => self.on_verified(pool, *batch).await?,
+                Work::Command(Command::Stop) => return self.stop(pool).await,
+                Work::Command(command) => {
+                    self.is_busy = !commands.is_empty();
+                    self.on_command(pool, command).await?;
+                }
+                Work::Background => self.run_background_work(pool).await?,
             }
-            self.publish();
+            self.publish(pool);
         }
+    }
+
+    async fn stop(&mut self, pool: &mut Pool) -> Result<(), MempoolError> {
         // Finish the batches in flight, so that every submitter gets a reply.
         while let Some(batch) = self.verifier.join_next().await {
-            self.on_verified(batch).await?;
+            self.on_verified(pool, batch).await?;
         }
         // Apply the remaining chain events, so that the file includes transactions from a
         // last-moment reorg.
-        self.catch_up().await?;
-        self.publish();
-        self.loader.save_on_shutdown(&self.pool, &self.clock);
+        self.catch_up(pool).await?;
+        self.publish(pool);
+        self.loader.save_on_shutdown(pool, &self.clock);
         Ok(())
     }
 
     /// Returns whether orphans or loaded transactions are ready for validation.
-    fn has_background_work(&self) -> bool {
-        self.orphans.is_ready() || self.loader.is_ready(&self.pool)
+    fn has_background_work(&self, pool: &Pool) -> bool {
+        self.orphans.is_ready() || self.loader.is_ready(pool)
     }
 
-    async fn run_background_work(&mut self) -> Result<(), MempoolError> {
+    async fn run_background_work(&mut self, pool: &mut Pool) -> Result<(), MempoolError> {
         if self.orphans.is_ready() {
             let items = self.orphans.next_batch((self.clock)());
             if !items.is_empty() {
-                self.begin(items, Mode::Each, Origin::Orphans).await?;
+                self.begin(pool, items, Mode::Each, Origin::Orphans).await?;
             }
         }
-        if self.loader.is_ready(&self.pool) {
-            let items = self.loader.next_batch(&mut self.pool, (self.clock)());
+        if self.loader.is_ready(pool) {
+            let items = self.loader.next_batch(pool, (self.clock)());
             if !items.is_empty() {
-                self.begin(items, Mode::Each, Origin::Restore).await?;
+                self.begin(pool, items, Mode::Each, Origin::Restore).await?;
             }
         }
         Ok(())
     }
 
-    async fn on_submission(&mut self, submission: BatchRequest) -> Result<(), MempoolError> {
+    async fn on_submission(
+        &mut self,
+        pool: &mut Pool,
+        submission: BatchRequest,
+    ) -> Result<(), MempoolError> {
         let BatchRequest {
             submissions,
             ages,
@@ -253,7 +283,7 @@ impl Task {
         } = submission;
         let now = (self.clock)();
         let local = source == TxSource::Local;
-        let max_age = self.pool.policy().max_download_age();
+        let max_age = pool.policy().max_download_age();
         let ages = ages.into_iter().chain(std::iter::repeat(0));
         let times = ages.map(|age| now.saturating_sub(max_age.min(age.into())));
         let to_item = |((txid, TxSubmission { tx, max_fee_rate }), time)| BatchItem {
@@ -269,7 +299,7 @@ impl Task {
             },
         };
         let items = submissions.into_iter().zip(times).map(to_item).collect();
-        self.begin(items, mode, Origin::Submitted(source, reply))
+        self.begin(pool, items, mode, Origin::Submitted(source, reply))
             .await
     }
 
@@ -277,12 +307,13 @@ impl Task {
     /// [`Task::on_verified`] continues from there.
     async fn begin(
         &mut self,
+        pool: &mut Pool,
         items: Vec<BatchItem>,
         mode: Mode,
         origin: Origin,
     ) -> Result<(), MempoolError> {
-        self.finish_parents(&items).await?;
-        self.catch_up().await?;
+        self.finish_parents(pool, &items).await?;
+        self.catch_up(pool).await?;
         let mut batch = Batch {
             order: parents_first(&items),
             scripts: vec![None; items.len()],
@@ -292,42 +323,50 @@ impl Task {
             coins: HashMap::new(),
             revision: self.revision,
         };
-        batch.coins = fetch_coins(&self.pool, &self.reader, &batch.items)?;
-        let scripts = batch.first_pass(&self.pool, &self.chain, (self.clock)());
+        batch.coins = fetch_coins(pool, &self.reader, &batch.items)?;
+        let scripts = batch.first_pass(pool, &self.chain, (self.clock)());
         if scripts.is_empty() || !self.is_busy && self.verifier.prefers_inline(&scripts) {
             batch.verify_inline(&scripts, self.chain.signature_cache());
-            return self.finish(batch).await;
+            return self.finish(pool, batch).await;
         }
         self.verifier
             .start(batch, scripts, self.chain.signature_cache());
         Ok(())
     }
 
-    async fn on_verified(&mut self, batch: Result<Batch, JoinError>) -> Result<(), MempoolError> {
+    async fn on_verified(
+        &mut self,
+        pool: &mut Pool,
+        batch: Result<Batch, JoinError>,
+    ) -> Result<(), MempoolError> {
         let batch = self.verifier.complete(batch);
-        self.finish(batch).await
+        self.finish(pool, batch).await
     }
 
     /// Finishes any in-flight batches that contain a parent of `items`, which would otherwise be
     /// rejected for missing inputs.
-    async fn finish_parents(&mut self, items: &[BatchItem]) -> Result<(), MempoolError> {
+    async fn finish_parents(
+        &mut self,
+        pool: &mut Pool,
+        items: &[BatchItem],
+    ) -> Result<(), MempoolError> {
         while self.verifier.has_parent_of(items)
             && let Some(batch) = self.verifier.join_next().await
         {
-            self.on_verified(batch).await?;
+            self.on_verified(pool, batch).await?;
         }
         Ok(())
     }
 
     /// Runs the second validation pass on a batch, accepts the valid transactions and delivers the
     /// results.
-    async fn finish(&mut self, mut batch: Batch) -> Result<(), MempoolError> {
-        self.catch_up().await?;
+    async fn finish(&mut self, pool: &mut Pool, mut batch: Batch) -> Result<(), MempoolError> {
+        self.catch_up(pool).await?;
         if self.revision != batch.revision {
-            batch.coins = fetch_coins(&self.pool, &self.reader, &batch.items)?;
+            batch.coins = fetch_coins(pool, &self.reader, &batch.items)?;
         }
         let mut acceptor = Acceptor {
-            pool: &mut self.pool,
+            pool,
             chain: &self.chain,
             clock: &self.clock,
         };
@@ -338,14 +377,11 @@ impl Task {
         };
         // Bitcoin Core checks for expiry whenever it accepts a transaction.
         if batch.mode != Mode::DryRun && outcome.answers.iter().any(Result::is_ok) {
-            let now = (self.clock)();
-            if std::mem::replace(&mut self.last_expiry, now) != now {
-                self.pool.expire(now);
-            }
+            pool.expire((self.clock)());
         }
         self.orphans
             .after_batch(&batch, &outcome.answers, &self.clock);
-        self.publish();
+        self.publish(pool);
         match batch.origin {
             Origin::Submitted(_, reply) => {
                 // The caller may have dropped the receiver.
@@ -357,40 +393,40 @@ impl Task {
         Ok(())
     }
 
-    async fn on_command(&mut self, command: Command) -> Result<(), MempoolError> {
+    async fn on_command(&mut self, pool: &mut Pool, command: Command) -> Result<(), MempoolError> {
         // Send errors are ignored, because the caller may have dropped the receiver.
         match command {
-            Command::Submit(submission) => self.on_submission(submission).await?,
+            Command::Submit(submission) => self.on_submission(pool, submission).await?,
             Command::Query(query) => {
-                self.catch_up().await?;
+                self.catch_up(pool).await?;
                 // Publish first, so that a caller that has the reply also finds every event that
                 // led to it.
-                self.publish();
-                query(&self.pool);
+                self.publish(pool);
+                query(pool);
             }
             Command::QueryWithView(query) => {
-                let view = self.catch_up().await?;
-                self.publish();
-                query(&self.pool, view);
+                let view = self.catch_up(pool).await?;
+                self.publish(pool);
+                query(pool, view);
             }
             Command::Prioritise(txid, delta, reply) => {
-                self.catch_up().await?;
-                let result = self.pool.prioritise(txid, delta);
+                self.catch_up(pool).await?;
+                let result = pool.prioritise(txid, delta);
                 // A fee delta can change the block template.
                 self.notify_changed();
                 let _ = reply.send(result);
             }
             Command::Update(update) => {
-                self.catch_up().await?;
-                update(&mut self.pool);
+                self.catch_up(pool).await?;
+                update(pool);
             }
             Command::Restore(found, reply) => self.loader.import(found, reply),
             Command::Orphans(reply) => {
                 let _ = reply.send(self.orphans.orphanage.list());
             }
             Command::Save(reply) => {
-                self.catch_up().await?;
-                let _ = reply.send(self.loader.save(&self.pool, &self.clock));
+                self.catch_up(pool).await?;
+                let _ = reply.send(self.loader.save(pool, &self.clock));
             }
             Command::Stop => {}
         }
@@ -400,16 +436,14 @@ impl Task {
     /// Applies all published chain events. If the chain's tip is still ahead, waits briefly for its
     /// events: a transaction validated against one tip but attributed to another could invalidate a
     /// block template. Returns the chain at the tip that the mempool has reached.
-    async fn catch_up(&mut self) -> Result<ChainReader, MempoolError> {
+    async fn catch_up(&mut self, pool: &mut Pool) -> Result<ChainReader, MempoolError> {
         for _ in 0..CATCH_UP_TRIES {
-            self.drain()?;
-            let view = self.reader.view();
-            let tips = [view.tip().hash, self.reader.tip().hash];
-            if tips == [self.pool.tip(); 2] && !self.pool.needs_revalidation() {
+            self.drain(pool)?;
+            if let Some(view) = view_if_current(pool, &self.reader) {
                 return Ok(view);
             }
             if let Ok(event) = tokio::time::timeout(CATCH_UP_WAIT, self.events.next()).await {
-                self.on_event(event)?;
+                self.on_event(pool, event)?;
             }
         }
         // Blocks are arriving faster than the mempool can follow, as in IBD, or a long reorg is in
@@ -418,14 +452,18 @@ impl Task {
         Ok(self.reader.view())
     }
 
-    fn drain(&mut self) -> Result<(), MempoolError> {
+    fn drain(&mut self, pool: &mut Pool) -> Result<(), MempoolError> {
         while let Some(event) = self.events.try_next() {
-            self.on_event(event)?;
+            self.on_event(pool, event)?;
         }
         Ok(())
     }
 
-    fn on_event(&mut self, event: Result<Published, Lagged>) -> Result<(), MempoolError> {
+    fn on_event(
+        &mut self,
+        pool: &mut Pool,
+        event: Result<Published, Lagged>,
+    ) -> Result<(), MempoolError> {
         let event = match event {
             Ok(published) => published.event,
             Err(lagged) => {
@@ -435,8 +473,8 @@ impl Task {
                 );
                 self.orphans.orphanage.clear();
                 self.revision += 1;
-                self.pool.request_full_revalidation();
-                return self.revalidate(&self.reader.view());
+                pool.request_full_revalidation();
+                return self.revalidate(pool, &self.reader.view());
             }
         };
         let event = match &*event {
@@ -450,25 +488,24 @@ impl Task {
         self.revision += 1;
         match event {
             ChainEvent::Connected { height, block } => {
-                self.pool.remove_for_block(*height, block);
+                pool.remove_for_block(*height, block);
                 self.orphans.after_block(block.txids());
             }
             ChainEvent::Disconnected { block, .. } => {
-                self.pool
-                    .block_disconnected(block.header.prev_block, Arc::clone(block));
+                pool.block_disconnected(block.header.prev_block, Arc::clone(block));
                 self.orphans.after_disconnect(block);
             }
             ChainEvent::TipChanged { hash, .. } => {
                 // Revalidate only at the latest tip. Otherwise another `TipChanged` will follow.
                 let view = self.reader.view();
                 let is_latest = *hash == view.tip().hash;
-                if is_latest && self.pool.needs_revalidation() {
-                    self.revalidate(&view)?;
-                } else if is_latest && self.pool.has_deferred() {
-                    self.run_revalidation(&view, Pool::readmit)?;
+                if is_latest && pool.needs_revalidation() {
+                    self.revalidate(pool, &view)?;
+                } else if is_latest && pool.has_deferred() {
+                    self.run_revalidation(pool, &view, Pool::readmit)?;
                 }
                 let now = (self.clock)();
-                self.pool.expire(now);
+                pool.expire(now);
                 self.orphans.orphanage.expire(now);
             }
             ChainEvent::Reorg { .. }
@@ -478,26 +515,30 @@ impl Task {
         Ok(())
     }
 
-    fn revalidate(&mut self, view: &ChainReader) -> Result<(), MempoolError> {
+    fn revalidate(&mut self, pool: &mut Pool, view: &ChainReader) -> Result<(), MempoolError> {
         let (spec, tip) = (view.spec(), view.tip());
-        self.pool
-            .prepare_revalidation(spec, tip.height, tip.median_time_past, (self.clock)());
-        self.run_revalidation(view, Pool::revalidate)
+        pool.prepare_revalidation(spec, tip.height, tip.median_time_past, (self.clock)());
+        self.run_revalidation(pool, view, Pool::revalidate)
     }
 
-    fn run_revalidation(&mut self, reader: &ChainReader, step: Step) -> Result<(), MempoolError> {
-        let wanted = self.pool.outpoints_for_revalidation();
+    fn run_revalidation(
+        &mut self,
+        pool: &mut Pool,
+        reader: &ChainReader,
+        step: Step,
+    ) -> Result<(), MempoolError> {
+        let wanted = pool.outpoints_for_revalidation();
         let coins = read_coins(reader, wanted)?;
         let median_time_at = |height| reader.median_time_at(height);
         let view = view(reader, &reader.tip(), &coins, &median_time_at);
         // Each transaction was in the active chain or in the mempool, so its scripts were verified.
         // A txid commits to them and to the outputs that they spend, so no reorg changes the result.
-        step(&mut self.pool, &view, (self.clock)(), &mut |_| Ok(()));
+        step(pool, &view, (self.clock)(), &mut |_| Ok(()));
         Ok(())
     }
 
-    fn publish(&mut self) {
-        let events = self.pool.take_events();
+    fn publish(&mut self, pool: &mut Pool) {
+        let events = pool.take_events();
         if events.is_empty() {
             return;
         }

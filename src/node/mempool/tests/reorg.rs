@@ -82,6 +82,29 @@ impl Node {
     }
 }
 
+#[test]
+fn query_runs_on_its_own_thread_only_if_the_mempool_is_current() {
+    let mut node = Node::new();
+    let blocks = node.chain.extend(3);
+    let tx = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)]);
+    let mempool = node.mempool().clone();
+    let query = || mempool.query_blocking(|pool| (pool.len(), std::thread::current().id()));
+    for salt in 0..20 {
+        let block = node.block(&blocks[2], &[&tx], salt);
+        assert_eq!(query().unwrap().0, 0);
+        let chain = node.chain.handle();
+        chain.invalidate_block_blocking(block.hash()).unwrap();
+        assert_eq!(query().unwrap().0, 1);
+    }
+    let end = Instant::now() + Duration::from_secs(60);
+    while query() != Some((1, std::thread::current().id())) {
+        assert!(Instant::now() < end, "the idle mempool runs every query");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    node.mempool = None;
+    assert_eq!(query(), None);
+}
+
 /// A restart restores the mempool, except for transactions that were confirmed in the meantime.
 ///
 /// Covers scenario T13.

@@ -1,0 +1,53 @@
+//! The lock that lets a caller run a query on its own thread while the mempool thread is idle. Waking
+//! that thread, and being woken by it, costs more than most queries.
+
+use tokio::sync::{RwLock, RwLockWriteGuard};
+
+use crate::chain::{ChainHandle, ChainReader};
+use crate::mempool::pool::Pool;
+
+/// The mempool thread is the only writer, and publishes its events before it releases the lock.
+pub(in crate::mempool) struct SharedPool {
+    state: RwLock<State>,
+    chain: ChainHandle,
+}
+
+pub(super) struct State {
+    pub(super) pool: Pool,
+    /// The number of the first event that the pool has not seen. `None` unless the thread is idle.
+    pub(super) next_event: Option<u64>,
+}
+
+impl SharedPool {
+    pub(super) fn new(pool: Pool, chain: ChainHandle) -> Self {
+        let next_event = None;
+        let state = RwLock::new(State { pool, next_event });
+        Self { state, chain }
+    }
+
+    pub(super) async fn write(&self) -> RwLockWriteGuard<'_, State> {
+        self.state.write().await
+    }
+
+    /// Runs `query` if the mempool thread has nothing to apply first, and also returns the chain at
+    /// the pool's tip. Otherwise returns `query`.
+    pub(super) fn try_query<T, Q: FnOnce(&Pool) -> T>(
+        &self,
+        query: Q,
+    ) -> Result<(T, ChainReader), Q> {
+        if let Ok(state) = self.state.try_read()
+            && state.next_event == Some(self.chain.events().next_number())
+            && let Some(view) = view_if_current(&state.pool, self.chain.reader())
+        {
+            return Ok((query(&state.pool), view));
+        }
+        Err(query)
+    }
+}
+
+/// Returns a view of the chain if `pool` is valid at its tip. The tip moves before its events appear.
+pub(super) fn view_if_current(pool: &Pool, reader: &ChainReader) -> Option<ChainReader> {
+    let view = reader.view();
+    let tips = [view.tip().hash, reader.tip().hash];
+    (tips == [pool.tip(); 2] && !pool.needs_revalidation()).then_some(view)
+}
