@@ -355,16 +355,20 @@ impl Engine {
     /// Publishes events for everything written since the last publication: the new block, the
     /// disconnected blocks, the connected blocks, the reorg (if any) and the new tip.
     fn publish_tip_change(&self, change: &mut TipChange<'_>) -> Result<(), StorageError> {
+        let shared = &self.shared;
         if change.pending.is_none()
             && let Some(seen) = change.seen.take()
-            && !self.shared.block_index().is_invalid(&seen.hash)
+            && !shared.block_index().is_invalid(&seen.hash)
         {
-            self.shared.events.publish(Event::BlockSeen(seen));
+            if change.unpublished.is_some() {
+                shared.events.publish_with_next(Event::BlockSeen(seen));
+            } else {
+                shared.events.publish(Event::BlockSeen(seen));
+            }
         }
         let Some((old_tip, lowest)) = change.unpublished.take() else {
             return Ok(());
         };
-        let shared = &self.shared;
         // An invalid block or a shutdown has ended the change early.
         if shared.view().tip.hash != self.stats.tip {
             shared.publish_view(&shared.block_index());
@@ -389,8 +393,14 @@ impl Engine {
             });
         }
         for (hash, height) in connected_hashes.iter().zip(lowest + 1..) {
-            let block = (None, height, block(hash)?);
-            shared.events.publish_connected([block]);
+            let block = Arc::new(block(hash)?);
+            let event = Event::Chain(ChainEvent::Connected { height, block });
+            // Subscribers must keep up with a long series, but one block wakes them only once.
+            if height == self.stats.height {
+                shared.events.publish_with_next(event);
+            } else {
+                shared.events.publish(event);
+            }
         }
         let new_tip = self.stats.tip;
         if disconnected > 0 {

@@ -18,7 +18,7 @@ use super::script_pool::ScriptPool;
 use super::state::{SharedState, check_known_header};
 use super::verify::startup;
 use super::view::View;
-use crate::events::{BlockSeen, ChainEvent, EventLog};
+use crate::events::{BlockSeen, ChainEvent, Event, EventLog};
 use crate::storage::{BodyState, Durability, HeaderRecord, StorageError, Store};
 
 /// The result of accepting a block.
@@ -270,6 +270,25 @@ impl Engine {
         result
     }
 
+    /// Accepts the header of a new child of the tip without a write or a wakeup of its own, if its
+    /// body will be stored too. Returns whether it did.
+    fn accept_header_with_body(&self, block: &mut PreparedBlock, now: u64) -> bool {
+        let (shared, header, hash) = (&self.shared, block.block().header, block.hash());
+        let block_index = shared.block_index();
+        if header.prev_block == self.stats.tip
+            && block_index.get_header(&hash, &header).is_none()
+            && let Ok(record) = shared.validate_header(&block_index, &header, &hash, now)
+            && shared.check_body(&block_index, block).is_ok()
+        {
+            drop(block_index);
+            if let Some(event) = shared.insert_header(hash, record) {
+                shared.events.publish_with_next(Event::Chain(event));
+            }
+            return true;
+        }
+        false
+    }
+
     fn process_block(
         &mut self,
         mut block: PreparedBlock,
@@ -281,11 +300,10 @@ impl Engine {
             check_known_header(&shared.block_index(), hash)?;
             return Ok(BlockAccepted::AlreadyKnown);
         }
-        self.accept_headers(&[block.block().header], now)?;
-        let checked = {
-            let block_index = shared.block_index();
-            shared.check_body(&block_index, &mut block)
-        };
+        if !self.accept_header_with_body(&mut block, now) {
+            self.accept_headers(&[block.block().header], now)?;
+        }
+        let checked = shared.check_body(&shared.block_index(), &mut block);
         let checked = match checked {
             Ok(checked) => checked,
             Err(rule) => {

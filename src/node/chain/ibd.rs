@@ -277,16 +277,8 @@ impl<'s> IbdPipeline<'s> {
             tx_count: None,
             ..*record
         };
-        let (before, after) = {
-            let mut block_index = self.shared.block_index_mut();
-            let before = block_index.best_header().1.chainwork;
-            block_index.insert(checked.hash(), header_only);
-            (before, block_index.best_header().1.chainwork)
-        };
-        if after > before {
-            engine.publish(ChainEvent::HeadersAdvanced {
-                height: record.height,
-            });
+        if let Some(event) = self.shared.insert_header(checked.hash(), header_only) {
+            engine.publish(event);
         }
     }
 

@@ -195,15 +195,23 @@ impl ChainReader {
     ) -> Result<Vec<(u32, BlockHash, u32)>, StorageError> {
         /// Stepping over more headers than this costs more than a new seek.
         const MAX_GAP: u32 = 32;
-        let mut blocks = Vec::new();
+        let (mut blocks, tip) = (Vec::new(), self.tip().height);
         for run in heights.chunk_by(|low, high| high - low <= MAX_GAP) {
-            for header in self.store().headers_at(run[0]..run[run.len() - 1] + 1) {
-                let header = header?;
-                if run.binary_search(&header.height).is_ok()
-                    && self.hash_at(header.height) == Some(header.hash)
-                {
-                    blocks.push((header.height, header.hash, header.time));
+            let headers = self.store().headers_at(run[0]..run[run.len() - 1] + 1);
+            let headers: Vec<_> = headers.collect::<Result<_, _>>()?;
+            for rivals in headers.chunk_by(|one, next| one.height == next.height) {
+                let height = rivals[0].height;
+                if height > tip || run.binary_search(&height).is_err() {
+                    continue;
                 }
+                // The hash at an old height takes another read, and only a fork needs it.
+                let active = match rivals {
+                    [only] => Some(only),
+                    _ => rivals
+                        .iter()
+                        .find(|it| self.hash_at(height) == Some(it.hash)),
+                };
+                blocks.extend(active.map(|it| (height, it.hash, it.time)));
             }
         }
         Ok(blocks)

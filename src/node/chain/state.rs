@@ -18,7 +18,7 @@ use super::prepared::PreparedBlock;
 use super::script_pool::ScriptPool;
 use super::signature_cache::SignatureCache;
 use super::view::View;
-use crate::events::EventLog;
+use crate::events::{ChainEvent, EventLog};
 use crate::storage::{BodyState, HeaderRecord, Store};
 
 /// The block index, database, event log and caches of an open chain.
@@ -101,6 +101,20 @@ impl SharedState {
             .get(&parent)
             .map_or(Work::ZERO, |record| record.chainwork);
         header_record(spec, header, &context, parent_work)
+    }
+
+    /// Adds a valid header to the block index, and returns the event for it if it is the best one.
+    pub(super) fn insert_header(
+        &self,
+        hash: BlockHash,
+        record: HeaderRecord,
+    ) -> Option<ChainEvent> {
+        let mut block_index = self.block_index_mut();
+        let before = block_index.best_header().1.chainwork;
+        block_index.insert(hash, record);
+        let height = record.height;
+        (block_index.best_header().1.chainwork > before)
+            .then_some(ChainEvent::HeadersAdvanced { height })
     }
 
     /// Offers a block for announcement if it extends the tip, and passes all checks that do not need

@@ -237,6 +237,11 @@ impl EventLog {
         }
     }
 
+    /// Appends an event without waking anybody. Call it only if [`Self::publish`] will follow.
+    pub(crate) fn publish_with_next(&self, event: Event) {
+        self.ring().push(event);
+    }
+
     /// Returns a channel that changes with the tip. Unlike a subscription, it does not wake for other
     /// events, and keeps no block in memory.
     pub(crate) fn tip_changes(&self) -> watch::Receiver<()> {

@@ -109,7 +109,7 @@ pub fn generate_blocking(
     let mut found = Vec::new();
     let solver = Solver::new(clock, cancel)?;
     let ended = add_blocks(chain, mempool, options, solver, &mut found);
-    if found.is_empty() {
+    if found.is_empty() || found.len() == options.count as usize {
         return ended.map(|()| found);
     }
     if let Err(reason) = ended {

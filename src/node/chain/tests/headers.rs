@@ -15,6 +15,30 @@ fn header(chain: &TestChain, change: impl FnOnce(&mut BlockHeader)) -> BlockHead
     header
 }
 
+/// A stored header without its parent would keep the database from opening.
+#[test]
+fn header_that_comes_with_its_body_is_stored_whatever_that_body_is() {
+    let changes: [fn(&mut Block); 3] = [
+        |_| {},
+        |block| block.transactions[0].outputs[0].value.0 += 1,
+        |block| block.transactions[0].inputs[0].script_sig = vec![0; 2].into(),
+    ];
+    for (change, is_mutated) in changes.into_iter().flat_map(|it| [(it, false), (it, true)]) {
+        let mut chain = TestChain::new();
+        let mut block = chain.block_with(tip(&chain), Vec::new(), 0, change);
+        block.transactions[0].lock_time += u32::from(is_mutated);
+        let result = chain.submit(&block);
+        let state = |chain: &TestChain| {
+            let info = chain.reader().header_info(&block.hash()).unwrap();
+            (info.is_invalid, info.in_active_chain)
+        };
+        let expected = (result.is_err() && !is_mutated, result.is_ok());
+        assert_eq!(state(&chain), expected);
+        chain.restart();
+        assert_eq!(state(&chain), expected);
+    }
+}
+
 /// H1: a header with insufficient work or the wrong target is not stored.
 ///
 /// Covers scenario H1.

@@ -233,7 +233,7 @@ impl Controller {
                     // All mining threads have exited.
                     None => reporting = false,
                 },
-                _ = self.tip_changes.changed() => self.templates.follow_tip(),
+                _ = self.tip_changes.changed(), if !self.is_idle() => self.templates.follow_tip(),
                 () = self.templates.complete_selection() => {}
                 _ = ticks.tick(), if !self.is_idle() => {
                     self.sample_hash_rate();

@@ -112,10 +112,7 @@ impl Service {
                     Some(command) => self.on_command(command),
                     None => commands_open = false,
                 },
-                event = events.next() => {
-                    self.on_node_event(event);
-                    self.on_queued_events(&mut events);
-                }
+                () = events.readable() => self.on_queued_events(&mut events),
                 Ok(()) = new_block.changed() => {
                     let block = new_block.borrow_and_update().clone();
                     // These may announce the block's ancestors, which peers need first.
@@ -654,8 +651,21 @@ impl Service {
 
     /// One block can cause thousands of mempool removal events.
     fn on_queued_events(&mut self, events: &mut EventReader) {
+        let mut is_snapshot_stale = false;
         for event in std::iter::from_fn(|| events.try_next()).take(EVENTS_AT_ONCE) {
+            is_snapshot_stale |= matches!(
+                event.as_ref().map(|it| &*it.event),
+                Err(Lagged { .. })
+                    | Ok(NodeEvent::Chain(
+                        ChainEvent::TipChanged { .. }
+                            | ChainEvent::HeadersAdvanced { .. }
+                            | ChainEvent::Rejected { .. }
+                    ))
+            );
             self.on_node_event(event);
+        }
+        if is_snapshot_stale {
+            self.sync.refresh_snapshot(&mut self.ctx);
         }
     }
 
@@ -681,7 +691,6 @@ impl Service {
             // Events are only hints: our status has the tip and the digest of the mempool.
             Err(Lagged { missed }) => {
                 log::debug!(missed, "event subscription lagged");
-                self.sync.refresh_snapshot(&mut self.ctx);
                 status_exchange::report_tip(&mut self.ctx, None, &[]);
             }
         }
@@ -696,20 +705,17 @@ impl Service {
                 self.blocks.announce_tip(&mut self.ctx, &self.sync, block);
             }
             ChainEvent::TipChanged { hash, .. } => {
-                self.sync.refresh_snapshot(&mut self.ctx);
                 let tip = chain_up_to(self.ctx.chain.reader(), hash);
                 let recipients = self.blocks.take_recipients(hash);
                 status_exchange::report_tip(&mut self.ctx, tip, &recipients);
-            }
-            ChainEvent::HeadersAdvanced { .. } | ChainEvent::Rejected { .. } => {
-                self.sync.refresh_snapshot(&mut self.ctx)
             }
             ChainEvent::Disconnected { hash, .. } => {
                 self.blocks.on_block_disconnected(hash);
                 self.status.on_block_disconnected(self.ctx.now());
             }
-            // A `TipChanged` event follows.
-            ChainEvent::Reorg { .. } => {}
+            ChainEvent::Reorg { .. }
+            | ChainEvent::HeadersAdvanced { .. }
+            | ChainEvent::Rejected { .. } => {}
         }
     }
 

@@ -1,7 +1,9 @@
 //! Methods that mine blocks on demand, for low-difficulty networks.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Wake, Waker};
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
@@ -207,21 +209,32 @@ fn transaction(call: &Call<'_>, text: &str) -> Result<Arc<Transaction>, RpcError
 /// Maximum characters of a hex transaction quoted in an error message.
 const MAX_QUOTED_CHARS: usize = 80;
 
+#[derive(Default)]
+struct SetOnWake(AtomicBool);
+
+impl Wake for SetOnWake {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
 /// Runs `mine` with a flag that is set when the client disconnects or the node shuts down.
 fn until_cancelled<T>(
     call: &Call<'_>,
     mine: impl FnOnce(&AtomicBool) -> Result<T, GenerateError>,
 ) -> Result<T, RpcError> {
-    let flag = Arc::new(AtomicBool::new(false));
-    let watcher = {
-        let (flag, cancelled) = (Arc::clone(&flag), call.cancelled.clone());
-        call.runtime.spawn(async move {
-            cancelled.cancelled().await;
-            flag.store(true, Ordering::Relaxed);
-        })
-    };
-    let found = mine(&flag);
-    watcher.abort();
+    // A task that waited for the token would wake the runtime twice for each call.
+    let flag = Arc::new(SetOnWake::default());
+    let mut cancelled = pin!(call.cancelled.cancelled());
+    let waker = Waker::from(Arc::clone(&flag));
+    if cancelled
+        .as_mut()
+        .poll(&mut Context::from_waker(&waker))
+        .is_ready()
+    {
+        waker.wake();
+    }
+    let found = mine(&flag.0);
     found.map_err(|error| match error {
         GenerateError::Submit(error) => error.into(),
         GenerateError::Proposal { reason, message } => RpcError::new(
