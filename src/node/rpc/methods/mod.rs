@@ -50,6 +50,12 @@ pub(crate) fn find(name: &str) -> Option<&'static Method> {
     all.find(|method| method.name == name)
 }
 
+/// Whether a method only reads the tip, which is in memory. It never waits, and costs a fraction of
+/// the handover to a blocking thread.
+pub(crate) fn is_instant(name: &str) -> bool {
+    matches!(name, "getblockcount" | "getbestblockhash")
+}
+
 /// Handles several calls of one method at once.
 pub(crate) type BatchHandler = fn(&[Call<'_>]) -> Vec<RpcResult>;
 

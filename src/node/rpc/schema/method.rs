@@ -27,7 +27,7 @@ pub(crate) use super::param::{Kind, Param, SAMPLE_ADDRESS, SAMPLE_BLOCK, optiona
 /// The result of an RPC handler.
 pub(crate) type RpcResult = Result<Value, RpcError>;
 
-/// One call as seen by its handler. Handlers run on blocking threads.
+/// One call as seen by its handler. Handlers run on blocking threads, except the instant ones.
 pub(crate) struct Call<'a> {
     pub(crate) context: &'a Arc<RpcContext>,
     /// The arguments, already checked against the declared parameters.

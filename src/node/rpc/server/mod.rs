@@ -223,8 +223,8 @@ fn wallet_name(path: &str) -> Result<Option<String>, (StatusCode, &'static str)>
     ))
 }
 
-/// Runs the request on a blocking thread. A client disconnect drops this future, which cancels the
-/// handler's token; the handler keeps its permit until it returns.
+/// Runs the request, on a blocking thread unless it is instant. A client disconnect drops this future,
+/// which cancels the handler's token; the handler keeps its permit until it returns.
 async fn run(
     server: &Server,
     secrecy: Secrecy,
@@ -237,6 +237,9 @@ async fn run(
     let context = Arc::clone(&server.context);
     let budget = Arc::clone(&server.budget);
     let runtime = Handle::current();
+    let is_instant = protocol::is_instant(&body);
+    // Resolving a wallet's name can read its directory.
+    let wallet = wallet.filter(|_| !is_instant);
     let work = move |permit: &Permit| {
         let scope = RequestScope {
             context: &context,
@@ -249,6 +252,9 @@ async fn run(
         };
         protocol::handle_body(&scope, &body)
     };
+    if is_instant {
+        return into_response(work(&permit));
+    }
     match permit.run_lending(work).await {
         Ok(reply) => into_response(reply),
         Err(error) => {

@@ -35,6 +35,8 @@ pub(crate) const MAX_BATCH: usize = 50_000;
 /// Maximum consecutive batch requests passed to a batch handler at once. Other mempool users wait
 /// while it runs.
 const MAX_GROUP_SIZE: usize = 1000;
+/// Maximum bytes that are parsed on the async executor.
+const MAX_INSTANT_BODY: usize = 256;
 /// The methods that read or write a wallet at any path. With them, a client of an ephemeral node
 /// could read the keys of a stored wallet, or put known keys where a network expects its wallet.
 const WALLET_FILE_METHODS: [&str; 2] = ["backupwallet", "restorewallet"];
@@ -111,7 +113,17 @@ impl RequestScope<'_> {
     }
 }
 
-/// Executes the requests in an HTTP body. Blocking. If any JSON object in the body has a duplicate
+/// Whether an HTTP body is one request for an [instant](methods::is_instant) method.
+pub(crate) fn is_instant(body: &[u8]) -> bool {
+    #[derive(serde::Deserialize)]
+    struct Head<'a> {
+        method: &'a str,
+    }
+    body.len() <= MAX_INSTANT_BODY
+        && serde_json::from_slice(body).is_ok_and(|it: Head<'_>| methods::is_instant(it.method))
+}
+
+/// Executes the requests in an HTTP body. Blocking, unless it [is instant](is_instant). If any JSON object in the body has a duplicate
 /// key, none of the requests is executed.
 pub(crate) fn handle_body(scope: &RequestScope<'_>, body: &[u8]) -> Reply {
     let unique = reject_duplicate_keys(body);
@@ -346,12 +358,15 @@ fn bind(
 /// Runs calls of one method, through its batch handler if it has one.
 fn run(scope: &RequestScope<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<RpcResult> {
     let _active = scope.context.active.enter(method.name);
-    methods::regtest::with_automine(scope.context, || {
-        match methods::batch_handler(method.name) {
-            Some(batch_handler) => batch_handler(calls),
-            None => calls.iter().map(|call| (method.run)(call)).collect(),
-        }
-    })
+    let handle = || match methods::batch_handler(method.name) {
+        Some(batch_handler) => batch_handler(calls),
+        None => calls.iter().map(|call| (method.run)(call)).collect(),
+    };
+    // Automine would wait for the transactions that another call sends meanwhile.
+    if methods::is_instant(method.name) {
+        return handle();
+    }
+    methods::regtest::with_automine(scope.context, handle)
 }
 
 fn not_run() -> RpcError {

@@ -292,6 +292,23 @@ fn impossible_reorg_changes_nothing() {
     assert_eq!(node.context.mempool.dropped_blocking(), []);
 }
 
+/// These calls run on the async executor, where waiting for a block would panic.
+#[test]
+fn tip_can_be_polled_while_automine_confirms_transactions() {
+    let node = Node::regtest();
+    let mut txid = fund(&node);
+    call(&node, "setautomine", json!([true]));
+    std::thread::scope(|scope| {
+        let sender = scope.spawn(|| (0..10).for_each(|_| txid = spend(&node, txid).txid()));
+        while !sender.is_finished() {
+            assert!(node.call("getbestblockhash", json!([])).is_string());
+            let reply = node.request_at("/wallet/%20none", "getblockcount", json!([]));
+            assert!(reply["result"].as_u64() >= Some(101), "{reply}");
+        }
+    });
+    assert_eq!(node.call("getblockcount", json!([])), 111);
+}
+
 #[test]
 fn automine_gives_each_transaction_a_block() {
     let node = Node::regtest();
