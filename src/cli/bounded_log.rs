@@ -1,13 +1,13 @@
 //! Bounds the size of `node.log`, which is the standard error of a detached node or of a lab's node.
 
-use std::fs::{File, Metadata};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use quarry_core::util::sync::lock;
+use rustix::fs::{FileType, Stat, fstat, lstat};
 
 use super::term::stream::STDERR;
 
@@ -18,39 +18,47 @@ const MAX_BYTES: u64 = 10 << 20;
 /// necessary. Any other destination is the user's, and is left alone.
 pub(crate) fn write(own: &[PathBuf], line: &str) {
     /// The file that the previous line went to, if that is one of `own`.
-    static LOG: Mutex<Option<(PathBuf, Metadata)>> = Mutex::new(None);
+    static LOG: Mutex<Option<(PathBuf, Stat)>> = Mutex::new(None);
     let mut log = lock(&LOG);
-    // A log that cannot be shortened can still be written.
-    let _ = reopen(own, &mut log);
-    let _ = shorten(io::stderr().as_fd(), own, MAX_BYTES);
+    if let Ok(current) = fstat(io::stderr())
+        && FileType::from_raw_mode(current.st_mode).is_file()
+    {
+        // A log that cannot be shortened can still be written.
+        let _ = reopen(own, current, &mut log);
+        let _ = shorten(io::stderr().as_fd(), own, MAX_BYTES);
+    }
     let _ = STDERR.write(line.as_bytes());
 }
 
 /// Starts a new file if the log has been renamed or deleted since the previous line, as by logrotate.
-fn reopen(own: &[PathBuf], previous: &mut Option<(PathBuf, Metadata)>) -> io::Result<()> {
-    let current = File::from(io::stderr().as_fd().try_clone_to_owned()?).metadata()?;
+fn reopen(
+    own: &[PathBuf],
+    current: Stat,
+    previous: &mut Option<(PathBuf, Stat)>,
+) -> io::Result<()> {
     if let Some(path) = own.iter().find(|path| is_same_file(path, &current)) {
         *previous = Some((path.clone(), current));
-    } else if let Some((path, _)) = previous.take().filter(|it| it.1.ino() == current.ino()) {
+    } else if let Some((path, _)) = previous.take().filter(|it| it.1.st_ino == current.st_ino) {
         let file = File::options().create(true).append(true).open(&path)?;
         rustix::stdio::dup2_stderr(&file)?;
-        *previous = Some((path, file.metadata()?));
+        *previous = Some((path, fstat(&file)?));
     }
     Ok(())
 }
 
 /// Rewrites the file in place, so that open descriptors and `tail -f` keep working.
 fn shorten(log: BorrowedFd<'_>, own: &[PathBuf], max_bytes: u64) -> io::Result<()> {
-    if rustix::fs::fstat(log)?.st_size.unsigned_abs() < max_bytes {
+    let found = fstat(log)?;
+    let size = found.st_size.unsigned_abs();
+    if size < max_bytes {
         return Ok(());
     }
     let mut log = File::from(log.try_clone_to_owned()?);
-    let found = log.metadata()?;
     let Some(path) = own.iter().find(|path| is_same_file(path, &found)) else {
         return Ok(());
     };
     let (mut reader, mut kept) = (BufReader::new(File::open(path)?), Vec::new());
-    reader.seek(SeekFrom::Start(found.len().saturating_sub(max_bytes / 2)))?;
+    reader.seek(SeekFrom::Start(size.saturating_sub(max_bytes / 2)))?;
     reader.skip_until(b'\n')?;
     reader.read_to_end(&mut kept)?;
     log.set_len(0)?;
@@ -59,9 +67,8 @@ fn shorten(log: BorrowedFd<'_>, own: &[PathBuf], max_bytes: u64) -> io::Result<(
 }
 
 /// Whether `path` is that file itself, and not a link to it.
-fn is_same_file(path: &Path, file: &Metadata) -> bool {
-    let found = path.symlink_metadata();
-    found.is_ok_and(|it| (it.dev(), it.ino()) == (file.dev(), file.ino()))
+fn is_same_file(path: &Path, file: &Stat) -> bool {
+    lstat(path).is_ok_and(|it| (it.st_dev, it.st_ino) == (file.st_dev, file.st_ino))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Standard output and standard error. After [`never_block`], a reader that has stopped, such as a
 //! pager or a terminal after Ctrl-S, does not stop the process.
 //!
-//! A thread does the writing then, because `O_NONBLOCK` would also apply to every other process that
+//! A thread writes what cannot be written at once, because `O_NONBLOCK` would also apply to every other process that
 //! shares the pipe or terminal.
 
 use std::collections::VecDeque;
@@ -13,6 +13,7 @@ use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::Builder;
 use std::time::Duration;
 
+use quarry_core::os::descriptors::write_at_once;
 use quarry_core::util::sync::lock;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
@@ -99,8 +100,14 @@ impl Stream {
         self.enqueue(message)
     }
 
-    fn enqueue(&self, message: &[u8]) -> io::Result<()> {
+    fn enqueue(&self, mut message: &[u8]) -> io::Result<()> {
         let mut backlog = lock(&self.backlog);
+        if backlog.bytes == 0 && backlog.error.is_none() {
+            message = &message[write_at_once(self.fd, message)..];
+            if message.is_empty() {
+                return Ok(());
+            }
+        }
         if backlog.bytes >= MAX_BACKLOG {
             backlog.dropped += 1;
             return Ok(());
@@ -177,18 +184,33 @@ mod tests {
         let (reader, writer) = io::pipe().unwrap();
         let writer: &io::PipeWriter = Box::leak(Box::new(writer));
         let stream: &Stream = Box::leak(Box::new(Stream::new(writer.as_fd(), Duration::ZERO)));
-        for number in 0..2_000 {
+        for number in 0..3_000 {
             stream
                 .enqueue(format!("{number:01023}\n").as_bytes())
                 .unwrap();
         }
-        assert_eq!(lock(&stream.backlog).dropped, 2_000 - 1_024);
+        assert_eq!(lock(&stream.backlog).bytes, MAX_BACKLOG);
+        // The pipe holds some too.
+        let kept = 3_000 - lock(&stream.backlog).dropped as usize;
         std::thread::spawn(|| stream.run());
         let mut lines = BufReader::new(reader).lines().map(Result::unwrap);
-        let numbers = lines.by_ref().map(|line| line.parse::<u32>().unwrap());
-        itertools::assert_equal(numbers.take(1_024), 0..1_024);
+        let numbers = lines.by_ref().map(|line| line.parse::<usize>().unwrap());
+        itertools::assert_equal(numbers.take(kept), 0..kept);
         stream.enqueue(b"next\n").unwrap();
         assert_eq!(lines.next().unwrap(), "next");
+    }
+
+    #[test]
+    fn message_larger_than_the_pipe_is_not_interleaved() {
+        let (reader, writer) = io::pipe().unwrap();
+        let writer: &io::PipeWriter = Box::leak(Box::new(writer));
+        let stream: &Stream = Box::leak(Box::new(Stream::new(writer.as_fd(), Duration::ZERO)));
+        let long: String = (0..50_000).map(|number| format!("{number} ")).collect();
+        stream.enqueue(format!("{long}\n").as_bytes()).unwrap();
+        stream.enqueue(b"next\n").unwrap();
+        std::thread::spawn(|| stream.run());
+        let lines = BufReader::new(reader).lines().map(Result::unwrap);
+        assert!(lines.take(2).eq([long, "next".to_owned()]));
     }
 
     #[test]
