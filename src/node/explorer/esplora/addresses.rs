@@ -7,12 +7,12 @@ use axum::Extension;
 use axum::extract::{Path, Query, State};
 use itertools::Itertools;
 use quarry_core::keys::Address;
-use quarry_core::primitives::{PubkeyHash, TxOut, Txid, coins_of};
+use quarry_core::primitives::{CoinHasher, PubkeyHash, Transaction, TxOut, Txid, coins_of};
 use serde::{Deserialize, Serialize};
 
 use super::ApiResult;
 use super::json::{Status, TxJson, json};
-use super::view::{Unconfirmed, View, read, read_with, unindexed};
+use super::view::{Unconfirmed, View, read, read_with, select, unindexed};
 use crate::explorer::error::RequestError;
 use crate::explorer::index::add_transaction;
 use crate::explorer::site::Site;
@@ -64,11 +64,12 @@ impl Subject {
         }
     }
 
-    /// Runs `work` with the key hash and its mempool transactions. Returns the default for a script
-    /// hash that no transaction has paid.
+    /// Runs `work` with the key hash and the mempool transactions `wanted`. Returns the default for a
+    /// script hash that no transaction has paid.
     async fn read<T: Default + Send + 'static>(
         self,
         site: &Arc<Site>,
+        wanted: impl Fn(&Pool, &PubkeyHash) -> Unconfirmed + Clone + Send + 'static,
         work: impl Fn(&View<'_>, PubkeyHash) -> Result<T, RequestError> + Clone + Send + 'static,
     ) -> Result<T, RequestError> {
         let owner = match self {
@@ -78,7 +79,7 @@ impl Subject {
         let Some(owner) = owner else {
             return Ok(T::default());
         };
-        let wanted = move |pool: &Pool| pool.address_transactions(&owner);
+        let wanted = move |pool: &Pool| wanted(pool, &owner);
         read_with(site, wanted, move |view| work(view, owner)).await
     }
 }
@@ -126,7 +127,9 @@ pub(super) async fn summary(
             mempool_totals(view, owner)?,
         ))
     };
-    let (chain_stats, mempool_stats) = subject.read(&site, totals).await?;
+    let (chain_stats, mempool_stats) = subject
+        .read(&site, Pool::address_transactions, totals)
+        .await?;
     json(Summary {
         name: match subject {
             Subject::Address(address) => Name::Address(address.to_string()),
@@ -140,20 +143,19 @@ pub(super) async fn summary(
 fn mempool_totals(view: &View<'_>, owner: PubkeyHash) -> Result<AddressTotals, RequestError> {
     let mut totals = HashMap::new();
     for (_, tx) in in_mempool(view)? {
-        let spent = spent_outputs(view.site, Some(view.branch), &tx)?;
+        let spent = spent_outputs(view.site, Some(view.branch), tx)?;
         let spent: Vec<TxOut> = spent.into_iter().flatten().collect();
-        add_transaction(&mut totals, &tx, &spent);
+        add_transaction(&mut totals, tx, &spent);
     }
     Ok(totals.remove(&owner).unwrap_or_default())
 }
 
 /// Returns the unconfirmed transactions of an address.
-fn in_mempool(view: &View<'_>) -> Result<Unconfirmed, RequestError> {
+fn in_mempool<'a>(view: &'a View<'_>) -> Result<Vec<(Txid, &'a Transaction)>, RequestError> {
     let mut unconfirmed = Vec::new();
     for (txid, tx) in &view.unconfirmed {
-        // During a download, the mempool can fall behind the chain.
-        if view.branch.position(txid)?.is_none() {
-            unconfirmed.push((*txid, Arc::clone(tx)));
+        if !view.is_mempool_behind || view.branch.position(txid)?.is_none() {
+            unconfirmed.push((*txid, &**tx));
         }
     }
     Ok(unconfirmed)
@@ -172,11 +174,17 @@ pub(super) async fn newest(
     Path(params): Path<Params>,
     Query(After { after_txid }): Query<After>,
 ) -> ApiResult {
-    list(&site, kind, &params.id, move |view, owner| {
-        let mut page = unconfirmed_page(view, after_txid)?;
-        page.extend(confirmed_page(view, owner, after_txid)?);
-        Ok(page)
-    })
+    list(
+        &site,
+        kind,
+        &params.id,
+        Pool::address_transactions,
+        move |view, owner| {
+            let mut page = unconfirmed_page(view, after_txid)?;
+            page.extend(confirmed_page(view, owner, after_txid)?);
+            Ok(page)
+        },
+    )
     .await
 }
 
@@ -185,7 +193,8 @@ pub(super) async fn confirmed(
     Extension(kind): Extension<Kind>,
     Path(Params { id, last_seen }): Path<Params>,
 ) -> ApiResult {
-    list(&site, kind, &id, move |view, owner| {
+    let wanted = move |pool: &Pool, _: &PubkeyHash| select(pool, last_seen);
+    list(&site, kind, &id, wanted, move |view, owner| {
         confirmed_page(view, owner, last_seen)
     })
     .await
@@ -196,9 +205,13 @@ pub(super) async fn unconfirmed(
     Extension(kind): Extension<Kind>,
     Path(params): Path<Params>,
 ) -> ApiResult {
-    list(&site, kind, &params.id, |view, _| {
-        unconfirmed_page(view, None)
-    })
+    list(
+        &site,
+        kind,
+        &params.id,
+        Pool::address_transactions,
+        |view, _| unconfirmed_page(view, None),
+    )
     .await
 }
 
@@ -207,7 +220,7 @@ pub(super) async fn utxos(
     Extension(kind): Extension<Kind>,
     Path(params): Path<Params>,
 ) -> ApiResult {
-    list(&site, kind, &params.id, unspent).await
+    list(&site, kind, &params.id, Pool::address_transactions, unspent).await
 }
 
 /// Responds with the `items` of a script, of which an unknown script has none.
@@ -215,10 +228,13 @@ async fn list<T: Serialize>(
     site: &Arc<Site>,
     kind: Kind,
     id: &str,
+    wanted: impl Fn(&Pool, &PubkeyHash) -> Unconfirmed + Clone + Send + 'static,
     items: impl Fn(&View<'_>, PubkeyHash) -> Result<Vec<T>, RequestError> + Clone + Send + 'static,
 ) -> ApiResult {
     let subject = Subject::parse(site, kind, id)?;
-    let response = subject.read(site, move |view, owner| json(items(view, owner)?).map(Some));
+    let response = subject.read(site, wanted, move |view, owner| {
+        json(items(view, owner)?).map(Some)
+    });
     response.await?.map_or_else(|| json([(); 0]), Ok)
 }
 
@@ -276,7 +292,7 @@ fn unspent(view: &View<'_>, owner: PubkeyHash) -> Result<Vec<Utxo>, RequestError
     let reader = &view.branch.reader;
     let unconfirmed = in_mempool(view)?;
     let inputs = unconfirmed.iter().flat_map(|(_, tx)| &tx.inputs);
-    let spent: HashSet<_> = inputs.map(|input| input.previous_output).collect();
+    let spent: HashSet<_, CoinHasher> = inputs.map(|input| input.previous_output).collect();
     let mined = reader.address_coins(&owner)?;
     let heights = mined.iter().map(|(_, coin)| coin.height);
     let blocks = reader.block_times(&heights.sorted_unstable().collect_vec())?;

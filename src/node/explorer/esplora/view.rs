@@ -28,6 +28,8 @@ pub(super) struct View<'a> {
     pub(super) branch: &'a Branch,
     /// The mempool transactions that the endpoint has selected.
     pub(super) unconfirmed: Unconfirmed,
+    /// Whether the chain may have some of them, as it does if the mempool falls behind in a download.
+    pub(super) is_mempool_behind: bool,
 }
 
 /// Returns those of `txids` that are in the mempool.
@@ -56,18 +58,23 @@ pub(super) async fn read_with<T: Send + 'static>(
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let (wanted, work) = (wanted.clone(), work.clone());
-        let if_loaded = move |pool: &Pool| pool.is_loaded().then(|| wanted(pool));
+        let if_loaded = move |pool: &Pool| {
+            let valid_at = (!pool.needs_revalidation()).then(|| pool.tip());
+            pool.is_loaded().then(|| (wanted(pool), valid_at))
+        };
         let mut reason = "The node is starting or stopping";
-        if let Some((Some(unconfirmed), chain)) =
+        if let Some((Some((unconfirmed, valid_at)), chain)) =
             site.context.mempool.query_with_view(if_loaded).await
         {
             let index = site.index.synced(Scope::ActiveChain, deadline).await?;
+            let is_mempool_behind = valid_at != Some(chain.tip().hash);
             let done = site.blocking(move |site| {
                 let result = index.at(chain).transpose().map(|branch| {
                     work(&View {
                         site,
                         branch: &branch?,
                         unconfirmed,
+                        is_mempool_behind,
                     })
                 });
                 result.filter(|_| !index.store.is_corrupt()).transpose()
