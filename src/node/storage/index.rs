@@ -89,6 +89,17 @@ pub(crate) enum HashPart {
     Tail(Vec<u8>),
 }
 
+impl HashPart {
+    /// Whether a txid has these bytes, which is much cheaper to find out than its digits.
+    pub(crate) fn is_in(&self, txid: &Txid) -> bool {
+        let stored = txid.as_bytes().iter();
+        match self {
+            Self::Head(head) => stored.rev().take(head.len()).eq(head),
+            Self::Tail(tail) => stored.take(tail.len()).rev().eq(tail),
+        }
+    }
+}
+
 /// The explorer's index.
 pub(crate) struct IndexStore {
     db: DerivedDb,

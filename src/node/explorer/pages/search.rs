@@ -173,7 +173,10 @@ fn find(
                 .filter(|hash| pattern.matches(hash) && is_known(hash)),
         );
         let log = site.mempool_log.current();
-        txids.extend(log.txids().filter(|txid| pattern.matches(txid)));
+        txids.extend(
+            log.txids()
+                .filter(|txid| part.is_in(txid) && pattern.matches(txid)),
+        );
         drop(log);
         let Some(Branch { store, .. }) = index else {
             continue;
