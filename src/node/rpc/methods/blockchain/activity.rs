@@ -51,22 +51,19 @@ pub(crate) static METHODS: &[Method] = &[Method {
 }];
 
 fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
-    let (unconfirmed, view) = if call.args.boolean("include_mempool").unwrap_or(true) {
-        call.context.mempool_and_view(Pool::transactions)?
-    } else {
-        (Vec::new(), call.context.view())
+    let wanted = wanted(call).map(Arc::new);
+    let (unconfirmed, view) = match &wanted {
+        Ok(wanted) if call.args.boolean("include_mempool").unwrap_or(true) => {
+            let wanted = Arc::clone(wanted);
+            call.context
+                .mempool_and_view(move |pool| involving(pool, &wanted))?
+        }
+        Ok(_) | Err(_) => (Vec::new(), call.context.view()),
     };
+    // An invalid block is reported before an invalid descriptor.
     let blocks = blocks(call, &view)?;
-    let objects = call.args.list("scanobjects").unwrap_or_default();
-    scan_objects::check_count(objects)?;
-    let mut wanted = HashSet::new();
-    for object in objects {
-        call.check_cancelled()?;
-        let (descriptors, first, end) = scan_objects::read(call, object)?;
-        wanted.extend(descriptors.iter().flat_map(|one| one.hashes(first, end)));
-    }
     let mut found = Activity {
-        wanted,
+        wanted: wanted?,
         address_version: call.context.spec().address_version,
         events: String::new(),
     };
@@ -77,6 +74,31 @@ fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
     in_mempool(call, &view, &unconfirmed, &mut found)?;
     found.events.pop();
     call.raw_result(wrap_in_place(r#"{"activity":["#, found.events, "]}"))
+}
+
+/// The addresses of the requested descriptors.
+fn wanted(call: &Call<'_>) -> Result<HashSet<PubkeyHash>, RpcError> {
+    let objects = call.args.list("scanobjects").unwrap_or_default();
+    scan_objects::check_count(objects)?;
+    let mut wanted = HashSet::new();
+    for object in objects {
+        call.check_cancelled()?;
+        let (descriptors, first, end) = scan_objects::read(call, object)?;
+        wanted.extend(descriptors.iter().flat_map(|one| one.hashes(first, end)));
+    }
+    Ok(wanted)
+}
+
+/// The transactions that pay or spend from any of the addresses, in the order of the whole mempool.
+fn involving(pool: &Pool, wanted: &HashSet<PubkeyHash>) -> Vec<(Txid, Arc<Transaction>, u64)> {
+    let found = wanted.iter().flat_map(|it| pool.address_transactions(it));
+    let txids: HashSet<Txid> = found.map(|(txid, _)| txid).collect();
+    if txids.is_empty() {
+        return Vec::new();
+    }
+    let mut all = pool.transactions();
+    all.retain(|(txid, ..)| txids.contains(txid));
+    all
 }
 
 /// The requested blocks, deduplicated and keyed by height.
@@ -159,7 +181,7 @@ fn owned(output: &TxOut) -> Option<(Amount, PubkeyHash)> {
 
 /// Collects the events that match the descriptors.
 struct Activity {
-    wanted: HashSet<PubkeyHash>,
+    wanted: Arc<HashSet<PubkeyHash>>,
     address_version: u8,
     /// JSON objects, each followed by a comma. As `Value`s, they would take ten times the memory.
     events: String,
