@@ -2,11 +2,13 @@
 //!
 //! The result does not depend on the order of the input.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
+use quarry_core::primitives::{
+    Amount, Coin, CoinHasher, CoinMap, OutPoint, PubkeyHash, Transaction, Txid,
+};
 
 /// Returns the number of confirmations after which the wallet spends a coinbase output.
 ///
@@ -17,6 +19,8 @@ use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, T
 pub const fn coinbase_confirmations(spec: &ChainSpec) -> u32 {
     spec.wallet_maturity()
 }
+
+pub(super) type OutPoints = HashSet<OutPoint, CoinHasher>;
 
 /// The chain state needed to determine coinbase maturity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,8 +60,8 @@ impl Balances {
         mempool: impl IntoIterator<Item = (Txid, &'a Transaction)>,
     ) -> Result<Self, BalanceOverflowError> {
         let coins = coins.into_iter().filter(|(_, it)| it.pubkey_hash == owner);
-        let confirmed: HashMap<OutPoint, Coin> = coins.collect();
-        let (mut spent, mut received) = (HashSet::new(), HashMap::new());
+        let confirmed: CoinMap<Coin> = coins.collect();
+        let (mut spent, mut received) = (OutPoints::default(), CoinMap::default());
         for (txid, tx) in mempool {
             spent.extend(tx.inputs.iter().map(|input| input.previous_output));
             for (vout, output) in (0_u32..).zip(&tx.outputs) {
@@ -106,8 +110,8 @@ pub(crate) struct AddressCoins {
 
 impl AddressCoins {
     /// Returns the outputs that mempool transactions spend or create.
-    pub(crate) fn involved(pending: &[(Txid, Arc<Transaction>)]) -> HashSet<OutPoint> {
-        let mut points = HashSet::new();
+    pub(crate) fn involved(pending: &[(Txid, Arc<Transaction>)]) -> OutPoints {
+        let mut points = OutPoints::default();
         for (txid, tx) in pending {
             points.extend(tx.inputs.iter().map(|input| input.previous_output));
             points.extend(
@@ -124,7 +128,7 @@ impl AddressCoins {
         context: BalanceContext,
         owner: PubkeyHash,
         coins: impl Iterator<Item = Result<(OutPoint, Coin), E>>,
-        involved: &HashSet<OutPoint>,
+        involved: &OutPoints,
     ) -> Result<Self, E> {
         let (mut units, mut special) = (0_u64, Vec::new());
         for coin in coins {

@@ -11,7 +11,7 @@ use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, T
 use super::transaction::{UNCONFIRMED, inputs};
 use super::{Payee, TxStatus, TxStore, WalletTx};
 use crate::storage::Order;
-use crate::wallet::balance::{AddressCoins, BalanceContext};
+use crate::wallet::balance::{AddressCoins, BalanceContext, OutPoints};
 
 /// The wallet's balances, in the categories of Bitcoin Core's `getbalances`. No coin counts twice.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -176,7 +176,7 @@ impl TxStore {
     pub(crate) fn address_coins(
         &self,
         owner: PubkeyHash,
-        involved: &HashSet<OutPoint>,
+        involved: &OutPoints,
     ) -> Option<(usize, AddressCoins)> {
         let totals = self.confirmed.address(&owner)?;
         let immature = self
@@ -307,6 +307,10 @@ impl TxStore {
     /// Returns whether a mempool transaction and all its unconfirmed ancestors spend only wallet
     /// outputs, so that no other party can double-spend it.
     fn is_trusted(&self, tx: &WalletTx, known: &mut HashMap<Txid, bool>) -> bool {
+        // Most are receipts, which need no search.
+        if tx.fee.is_none() {
+            return false;
+        }
         // An explicit stack avoids relying on the mempool's ancestor limit to bound recursion.
         let (mut open, mut seen) = (vec![tx], Vec::new());
         while let Some(next) = open.pop() {
