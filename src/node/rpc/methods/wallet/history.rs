@@ -202,14 +202,24 @@ impl<'a, 'w> View<'a, 'w> {
     }
 
     /// Completes an entry and serializes it. Text takes a fraction of the memory of a [`Value`].
-    fn render(&self, mut entry: Map<String, Value>, tx: &WalletTx) -> String {
-        self.put_common(&mut entry, tx);
-        Value::Object(entry).to_string()
+    fn render(&self, entry: &Map<String, Value>, tx: &WalletTx) -> String {
+        const INFALLIBLE: &str = "JSON values serialize to UTF-8";
+        let mut text = serde_json::to_vec(entry).expect(INFALLIBLE);
+        text.pop();
+        // Inserting these fields into the map would cost more than serializing them.
+        self.put_common(tx, |name, value| {
+            for part in [",\"", name, "\":"] {
+                text.extend_from_slice(part.as_bytes());
+            }
+            serde_json::to_writer(&mut text, &value).expect(INFALLIBLE);
+        });
+        text.push(b'}');
+        String::from_utf8(text).expect(INFALLIBLE)
     }
 
     fn rendered_entries(&self, tx: &WalletTx) -> Vec<String> {
         let entries = self.entries(tx).into_iter();
-        entries.map(|entry| self.render(entry, tx)).collect()
+        entries.map(|entry| self.render(&entry, tx)).collect()
     }
 
     fn parent_descriptor(&self, hash: &PubkeyHash) -> Option<String> {
@@ -234,8 +244,7 @@ impl<'a, 'w> View<'a, 'w> {
     }
 
     /// Adds the fields common to all entries of a transaction.
-    fn put_common(&self, fields: &mut Map<String, Value>, tx: &WalletTx) {
-        let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
+    fn put_common(&self, tx: &WalletTx, mut put: impl FnMut(&str, Value)) {
         put(
             "confirmations",
             json!(self.open.tx_store.confirmations(tx.place)),
@@ -343,7 +352,7 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
                 .rev()
                 .skip(skipped)
                 .take(count - newest.len());
-            newest.extend(wanted.map(|entry| view.render(entry, &tx)));
+            newest.extend(wanted.map(|entry| view.render(&entry, &tx)));
         }
         let listed = join_with_commas(newest.into_iter().rev());
         call.raw_result(wrap_in_place("[", listed, "]"))
@@ -435,7 +444,9 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
         if tx.fee.is_some() {
             fields.insert("fee".into(), signed_amount(-fee));
         }
-        view.put_common(&mut fields, &tx);
+        view.put_common(&tx, |name, value| {
+            fields.insert(name.to_owned(), value);
+        });
         let details = view.entries(&tx).into_iter().map(Value::Object);
         fields.insert("details".into(), details.collect());
         if let Some(whole) = wallet_transaction(&call.wallet_context(), open, &txid)? {
