@@ -37,7 +37,8 @@ def pandas() -> Any:
 
 def read_csv(path: Path) -> DataFrame:
     table = pandas().read_csv(path, dtype=dict.fromkeys(TEXT_COLUMNS, str), keep_default_na=False, na_values=[""])
-    for column in table.columns.intersection(TEXT_COLUMNS):
+    # Searching the file is much faster than searching each value.
+    for column in table.columns.intersection(TEXT_COLUMNS) if b"'" in path.read_bytes() else []:
         # The file keeps a spreadsheet from reading such a name as a formula.
         table[column] = table[column].str.replace(r"^'([=+@#-])", r"\1", regex=True)
     return table
