@@ -1,11 +1,12 @@
 //! Chain access for commands: over RPC if a node is running, otherwise by opening the database.
 
+use std::io;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use itertools::Itertools;
 use quarry_core::primitives::{Block, BlockHash, Decode};
-use quarry_node::node::{NetworkDir, Occupant, OfflineChain, OpenError};
+use quarry_node::node::{NetworkDir, Occupant, OfflineChain, OfflineWallets, OpenError};
 use quarry_node::rpc::results::GetBlockchainInfo;
 use quarry_node::rpc::{Client, ClientError};
 use serde_json::{Value, json};
@@ -13,6 +14,7 @@ use serde_json::{Value, json};
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
 use super::occupant::{name_and_flag, other_node_hint};
+use super::term::progress;
 
 /// With more, a response with the largest blocks could exceed the limit of the RPC server.
 const BLOCKS_PER_REQUEST: usize = 24;
@@ -72,7 +74,9 @@ impl Backend {
                 )));
             }
             super::ownership::check(&context.selected)?;
-            match OfflineChain::open(&datadir, &context.spec) {
+            match progress::during("Opening the chain", || {
+                OfflineChain::open(&datadir, &context.spec)
+            }) {
                 Ok(chain) => {
                     if let Some(hint) = other {
                         context.out.note(format_args!(
@@ -104,20 +108,23 @@ impl Backend {
         }
     }
 
-    /// Returns the hash of the active chain's block at `height`.
-    pub(crate) fn hash_at(&self, height: u32) -> CliResult<BlockHash> {
-        let gone = || {
-            CliError::Failure(format!(
-                "no block at height {height}: the chain was reorganised while the command ran; try again"
-            ))
+    /// Returns the hashes of the active chain's blocks at `heights`, with one request.
+    pub(crate) fn hashes_at(
+        &self,
+        heights: impl Iterator<Item = u32>,
+    ) -> CliResult<Vec<BlockHash>> {
+        let hashes = match self {
+            Self::Offline(chain) => heights.map(|at| chain.hash_at(at)).collect(),
+            Self::Online(client) => {
+                match client.get_each("getblockhash", heights.map(|at| json!([at]))) {
+                    Err(ClientError::Rpc(_)) => None,
+                    other => Some(other.or_fail()?),
+                }
+            }
         };
-        match self {
-            Self::Offline(chain) => chain.hash_at(height).ok_or_else(gone),
-            Self::Online(client) => match client.get("getblockhash", json!([height])) {
-                Err(ClientError::Rpc(_)) => Err(gone()),
-                other => other.or_fail(),
-            },
-        }
+        hashes.ok_or_else(|| {
+            CliError::failure("the chain was reorganised while the command ran; try again")
+        })
     }
 
     /// Passes the serialized blocks of the active chain to `visit`, up to the tip's `height`.
@@ -134,9 +141,7 @@ impl Backend {
             }
         };
         for heights in &(0..=height).chunks(BLOCKS_PER_REQUEST) {
-            let hashes = client.get_each("getblockhash", heights.map(|at| json!([at])));
-            let hashes: Vec<BlockHash> =
-                hashes.or_fail_to("read the chain, which may have been reorganised")?;
+            let hashes = self.hashes_at(heights)?;
             let params = hashes.iter().map(|hash| json!([hash, 0]));
             for text in client.get_each::<String>("getblock", params).or_fail()? {
                 visit(&hex::decode(text).or_fail_to("decode the getblock response")?)?;
@@ -171,6 +176,13 @@ impl Backend {
             Self::Online(_) => Ok(()),
         }
     }
+}
+
+/// Opens the wallets without a node, which validates the saved mempool.
+pub(crate) fn open_wallets(context: &Context, chain: OfflineChain) -> io::Result<OfflineWallets> {
+    progress::during("Loading the saved mempool", || {
+        OfflineWallets::open(chain, &context.datadir, context.settings.max_tx_fee())
+    })
 }
 
 /// Returns the remedy for a missing chain. If the user selected a network, its spec exists already,

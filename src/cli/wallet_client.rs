@@ -2,9 +2,6 @@
 //! process. The wallet commands therefore take the same path with and without a node.
 
 use std::path::Path;
-use std::sync::mpsc::{RecvTimeoutError, channel};
-use std::thread;
-use std::time::Duration;
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{BlockHash, PubkeyHash, Txid};
@@ -16,7 +13,7 @@ use quarry_node::wallet::FeeRate;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::backend::{Backend, IfMissing, rpc_failure};
+use super::backend::{Backend, IfMissing, open_wallets, rpc_failure};
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
 use super::interrupts::Interrupts;
@@ -30,8 +27,6 @@ const UNLOCK_SECONDS: u64 = 60;
 /// Maximum number of unlock attempts per payment. A concurrent `send` may relock the wallet between
 /// our unlock and our payment.
 const UNLOCK_TRIES: u32 = 2;
-/// A node that takes longer for a query is loading the wallet.
-const SPINNER_DELAY: Duration = Duration::from_secs(1);
 
 /// The selected wallet.
 pub(crate) struct WalletClient<'a> {
@@ -52,8 +47,7 @@ impl<'a> WalletClient<'a> {
         Ok(match Backend::find(context, IfMissing::Fail)? {
             Backend::Online(client) => Self::of_node(context, client),
             Backend::Offline(chain) => {
-                let max_tx_fee = context.settings.max_tx_fee();
-                let wallets = OfflineWallets::open(chain, &context.datadir, max_tx_fee);
+                let wallets = open_wallets(context, chain);
                 let wallets = Box::new(wallets.or_fail_to("open the wallet")?);
                 Self::new(context, Service::InProcess(wallets))
             }
@@ -97,21 +91,13 @@ impl<'a> WalletClient<'a> {
     /// Calls a method that changes nothing. This process logs the progress of a wallet's first load;
     /// for a node's, it shows a spinner.
     pub(crate) fn query<T: DeserializeOwned>(&self, method: &str, params: Value) -> CliResult<T> {
-        let (running, ended) = channel::<()>();
-        let show_spinner = move || {
-            if ended.recv_timeout(SPINNER_DELAY) == Err(RecvTimeoutError::Timeout) {
-                let spinner = progress::spinner("The node is loading the wallet");
-                let _ = ended.recv();
-                spinner.finish_and_clear();
-            }
-        };
-        let result = thread::scope(|scope| {
-            let _running = running;
-            if self.has_node() {
-                scope.spawn(show_spinner);
-            }
+        let result = if self.has_node() {
+            progress::during("The node is loading the wallet", || {
+                self.call(method, params)
+            })
+        } else {
             self.call(method, params)
-        });
+        };
         result.map_err(|error| self.failure(error))
     }
 

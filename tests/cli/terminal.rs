@@ -101,6 +101,13 @@ fn send_shows_its_txid_once_on_a_terminal() {
     );
 }
 
+#[test]
+fn long_wait_shows_a_spinner() {
+    let datadir = DataDir::new();
+    let _terminal = datadir.on_terminal("exec \"$quarry\" rpc --wait uptime");
+    wait_for(&datadir, "Waiting for the node");
+}
+
 /// The OS suspends a background job that reads the keyboard, so such a node must not enter
 /// interactive mode.
 #[test]

@@ -228,6 +228,16 @@ fn future_drift_limit_reports_the_mined_and_remaining_blocks() {
 }
 
 #[test]
+fn node_prints_a_chain_that_takes_several_requests() {
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_CHAIN", "regtest");
+    let _node = datadir.up(&["--no-mine"]);
+    let mined = datadir.run(&["mine", "1002"]).ok();
+    let printed = datadir.run(&["print-blockchain"]).ok();
+    assert!(printed.lines().rev().skip(1).eq(mined.lines()));
+}
+
+#[test]
 fn commands_have_letter_aliases_and_json_output() {
     let (datadir, a, b) = DataDir::with_network();
     assert_eq!(datadir.run(&["l"]).ok(), format!("{a}\n{b}"));

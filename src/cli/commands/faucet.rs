@@ -12,6 +12,7 @@ use crate::cli::backend::{find_node, rpc_failure, running_node};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::coins;
+use crate::cli::term::progress;
 
 /// This exceeds the waits of a faucet for its turn and for its peers.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -28,23 +29,27 @@ struct Paid {
 pub(super) fn run(context: &Context, args: &FaucetArgs) -> CliResult {
     let (address, amount) = (input::address(&args.address), coins(args.amount));
     let order = json!({ "address": address, "amount": amount });
-    let paid = match &args.url {
-        Some(url) => request(url, &order)?,
-        None if context.spec.is_regtest() => {
-            let client = running_node(context)?;
-            let address = context.address("ADDRESS", &address)?.to_string();
-            let paid = client.call("faucet", json!([address, amount]));
-            paid.map_err(rpc_failure)?
-        }
-        None => {
-            let advice = "; name a faucet with --url, or add --chain regtest";
-            let explorer = find_node(context, advice)?.node().explorer;
-            let explorer = explorer.ok_or_else(|| CliError::failure("the node has no explorer"))?;
-            request(&explorer.to_string(), &order).map_err(|error| {
-                error.map_message(|text| format!("{text}\nfor another node's faucet, add --url"))
-            })?
-        }
-    };
+    let paid = progress::during("Waiting for the faucet", || -> CliResult<Value> {
+        Ok(match &args.url {
+            Some(url) => request(url, &order)?,
+            None if context.spec.is_regtest() => {
+                let client = running_node(context)?;
+                let address = context.address("ADDRESS", &address)?.to_string();
+                let paid = client.call("faucet", json!([address, amount]));
+                paid.map_err(rpc_failure)?
+            }
+            None => {
+                let advice = "; name a faucet with --url, or add --chain regtest";
+                let explorer = find_node(context, advice)?.node().explorer;
+                let explorer =
+                    explorer.ok_or_else(|| CliError::failure("the node has no explorer"))?;
+                request(&explorer.to_string(), &order).map_err(|error| {
+                    error
+                        .map_message(|text| format!("{text}\nfor another node's faucet, add --url"))
+                })?
+            }
+        })
+    })?;
     let Paid { txid, height } = Paid::deserialize(&paid).or_fail_to("read the response")?;
     let confirmed = height.map(|height| format!(", confirmed at height {height}"));
     let (amount, confirmed) = (args.amount, confirmed.unwrap_or_default());

@@ -6,11 +6,10 @@
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::{BlockHash, PubkeyHash};
-use quarry_node::node::OfflineWallets;
 use serde_json::json;
 
 use crate::cli::args::MineArgs;
-use crate::cli::backend::{Backend, IfMissing, rpc_failure};
+use crate::cli::backend::{Backend, IfMissing, open_wallets, rpc_failure};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::progress;
@@ -51,9 +50,7 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
             in_batches(context, args.count.get(), mine, &mut hashes)
         }
         Backend::Offline(chain) => {
-            let wallets =
-                OfflineWallets::open(chain, &context.datadir, context.settings.max_tx_fee());
-            let wallets = wallets.or_fail_to("open the mempool")?;
+            let wallets = open_wallets(context, chain).or_fail_to("open the mempool")?;
             wallets.submit_unconfirmed();
             let mine = |count, more| wallets.mine(payout, count, more).or_fail();
             let ended = in_batches(context, args.count.get(), mine, &mut hashes);

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufWriter, Write};
 
+use itertools::Itertools;
 use serde::Serialize;
 
 use crate::cli::args::PrintArgs;
@@ -10,6 +11,9 @@ use crate::cli::block_json::{self, pychain};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::term::output::JsonArray;
+
+/// With fewer, the round trips would dominate. With more, the responses take more memory.
+const HASHES_PER_REQUEST: usize = 1_000;
 
 /// Prints the active chain from the tip to the genesis block.
 pub(super) fn run(context: &Context, args: &PrintArgs) -> CliResult {
@@ -35,10 +39,12 @@ pub(super) fn run(context: &Context, args: &PrintArgs) -> CliResult {
 fn hashes(backend: &Backend, mut print: impl FnMut(String) -> CliResult) -> CliResult {
     let (height, tip) = backend.tip()?;
     print(tip.to_string())?;
-    for height in (0..height).rev() {
-        print(backend.hash_at(height)?.to_string())?;
+    for heights in &(0..height).rev().chunks(HASHES_PER_REQUEST) {
+        for hash in backend.hashes_at(heights)? {
+            print(hash.to_string())?;
+        }
     }
-    if backend.hash_at(height)? == tip {
+    if backend.hashes_at(height..=height)? == [tip] {
         Ok(())
     } else {
         Err(CliError::failure(

@@ -7,6 +7,7 @@ use crate::cli::args::ReorgArgs;
 use crate::cli::backend::{rpc_failure, running_node};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::progress;
 
 /// Reorganises the chain and prints what changed.
 pub(super) fn run(context: &Context, args: &ReorgArgs) -> CliResult {
@@ -23,7 +24,8 @@ pub(super) fn run(context: &Context, args: &ReorgArgs) -> CliResult {
         "double_spend": args.double_spend,
         "unconfirm": args.unconfirm,
     });
-    let done = client.call("reorg", params).map_err(rpc_failure)?;
+    let done = progress::during("Reorganising the chain", || client.call("reorg", params));
+    let done = done.map_err(rpc_failure)?;
     if context.out.is_json() {
         return context.out.json(&done);
     }

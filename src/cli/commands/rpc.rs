@@ -16,6 +16,7 @@ use crate::cli::backend::running_node;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::passphrase::rpc_password;
+use crate::cli::term::progress;
 
 /// Maximum bytes read for `--stdin`, equal to the RPC server's request size limit.
 const MAX_STDIN: u64 = 10 << 20;
@@ -41,19 +42,22 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
     let client = match (remote, args.wait) {
         (Some(client), None) => client,
         (None, None) => running_node(context)?,
-        (remote, Some(timeout)) => wait_for_node(context, remote.as_ref(), timeout)?,
+        (remote, Some(timeout)) => progress::during("Waiting for the node", || {
+            wait_for_node(context, remote.as_ref(), timeout)
+        })?,
     };
     let client = match &context.wallet {
         Some(name) => client.for_wallet(name),
         None => client,
     };
     let holder = context.network().lock_holder_pid();
-    let result = client
-        .call(&args.method, params)
-        .map_err(|error| match error {
-            ClientError::Rpc(error) => CliError::Node(like_core(&error)),
-            other => CliError::failure(other),
-        })?;
+    let result = progress::during("Waiting for the response", || {
+        client.call(&args.method, params)
+    })
+    .map_err(|error| match error {
+        ClientError::Rpc(error) => CliError::Node(like_core(&error)),
+        other => CliError::failure(other),
+    })?;
     if args.method == "stop" && is_local {
         stop::wait_for_exit(context, client.node().pid, holder)?;
     }

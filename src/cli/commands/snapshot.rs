@@ -10,6 +10,7 @@ use crate::cli::args::SnapshotCommand;
 use crate::cli::backend::{Backend, IfMissing, rpc_failure};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::progress;
 
 /// Runs a `snapshot` subcommand.
 pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
@@ -34,7 +35,10 @@ pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
             name,
             clock,
             forget_ids,
-        } => show("Restored", restore(context, name, *clock, *forget_ids)?),
+        } => {
+            let restore = || restore(context, name, *clock, *forget_ids);
+            show("Restored", progress::during("Restoring", restore)?)
+        }
         SnapshotCommand::List => {
             let list = snapshots.list().or_fail()?;
             context.out.show(|| json!(list), || table(context, &list))
@@ -51,7 +55,7 @@ pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
 
 fn save(context: &Context, name: &str) -> CliResult<Snapshot> {
     let backend = Backend::find(context, IfMissing::Fail)?;
-    let saved = match &backend {
+    let saved = progress::during("Saving", || match &backend {
         Backend::Online(client) => client
             .get("savesnapshot", json!([name]))
             .map_err(rpc_failure),
@@ -60,7 +64,7 @@ fn save(context: &Context, name: &str) -> CliResult<Snapshot> {
             .snapshots()
             .save(name, chain.reader(), chain.mock_time())
             .or_fail(),
-    }?;
+    })?;
     backend.close().map(|()| saved)
 }
 

@@ -11,6 +11,7 @@ use crate::cli::backend::{call, find_node};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::occupant::note_hint;
+use crate::cli::term::progress;
 
 /// How long to wait for the node to exit. The node enforces its own, shorter shutdown timeout.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -71,14 +72,16 @@ pub(super) fn wait_for_exit(context: &Context, pid: u32, holder: Option<u32>) ->
             && (context.selected.runs_ephemeral(&context.spec) || holder.is_some_and(is_running))
     };
     let start = Instant::now();
-    while has_node_file() || has_chain() || has_data() {
-        if start.elapsed() >= TIMEOUT {
-            return Err(CliError::Failure(format!(
-                "the node (process {pid}) is stopping, but has not exited after {} s",
-                TIMEOUT.as_secs()
-            )));
+    progress::during("Stopping the node", || {
+        while has_node_file() || has_chain() || has_data() {
+            if start.elapsed() >= TIMEOUT {
+                return Err(CliError::Failure(format!(
+                    "the node (process {pid}) is stopping, but has not exited after {} s",
+                    TIMEOUT.as_secs()
+                )));
+            }
+            sleep(POLL_INTERVAL);
         }
-        sleep(POLL_INTERVAL);
-    }
-    Ok(())
+        Ok(())
+    })
 }

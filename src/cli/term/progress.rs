@@ -1,8 +1,14 @@
 //! Progress bars on standard error. They are hidden unless it is a terminal.
 
 use std::io::IsTerminal;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::thread;
+use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+
+/// A shorter wait shows no spinner, which would only flicker.
+const SPINNER_DELAY: Duration = Duration::from_secs(2);
 
 /// Creates a progress bar that counts blocks.
 pub(crate) fn blocks(what: &'static str, total: u64) -> ProgressBar {
@@ -31,9 +37,28 @@ pub(crate) fn count(what: &'static str) -> ProgressBar {
 pub(crate) fn spinner(what: &'static str) -> ProgressBar {
     let spinner = bar(what, 0, "{spinner} {prefix} ({elapsed})");
     if !spinner.is_hidden() {
-        spinner.enable_steady_tick(std::time::Duration::from_millis(100));
+        spinner.enable_steady_tick(Duration::from_millis(100));
     }
     spinner
+}
+
+/// Runs `work`, which must not prompt, and shows a spinner if it takes long.
+pub(crate) fn during<T>(what: &'static str, work: impl FnOnce() -> T) -> T {
+    let (running, ended) = channel::<()>();
+    let show = move || {
+        if ended.recv_timeout(SPINNER_DELAY) == Err(RecvTimeoutError::Timeout) {
+            let spinner = spinner(what);
+            let _ = ended.recv();
+            spinner.finish_and_clear();
+        }
+    };
+    thread::scope(|scope| {
+        let _running = running;
+        if std::io::stderr().is_terminal() {
+            scope.spawn(show);
+        }
+        work()
+    })
 }
 
 fn bar(what: &'static str, total: u64, template: &str) -> ProgressBar {

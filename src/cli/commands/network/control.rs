@@ -29,6 +29,7 @@ use crate::cli::args::network_run::Credentials;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::published;
+use crate::cli::term::progress;
 
 /// How long `down` and `restart` wait for the lab to exit. The lab kills its nodes sooner.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(90);
@@ -77,12 +78,15 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     let Some(action) = action else {
         return show(context, &client, command);
     };
-    let outcome = client.apply(&action).map_err(explain)?;
-    if action == (Action::Down {}) {
-        wait_for_exit(context)?;
-    } else if matches!(action, Action::Restart {} | Action::Lesson { .. }) {
-        wait_until_ready(context, &client)?;
-    }
+    let outcome = progress::during("Waiting for the network", || {
+        let outcome = client.apply(&action).map_err(explain)?;
+        if action == (Action::Down {}) {
+            wait_for_exit(context)?;
+        } else if matches!(action, Action::Restart {} | Action::Lesson { .. }) {
+            wait_until_ready(context, &client)?;
+        }
+        Ok::<_, CliError>(outcome)
+    })?;
     context.out.show(
         || json!(outcome),
         || {
