@@ -36,6 +36,7 @@ use super::args::GlobalArgs;
 use super::context::{datadir_of, quarry_command, selection_flags};
 use super::error::{CliError, CliResult, Context as _, FAILURE, USAGE};
 use super::term::output::Output;
+use super::term::progress;
 
 /// The variable that marks the second process.
 pub(crate) const MARK: &str = "QUARRY_DETACHED";
@@ -43,8 +44,8 @@ pub(crate) const MARK: &str = "QUARRY_DETACHED";
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Starts the second process and prints its summary. `what` names it in errors. Unless this returns
-/// success, the second process has exited.
-pub(crate) fn launch(global: &GlobalArgs, what: &str) -> CliResult {
+/// success, the second process has exited. A spinner would overwrite a prompt of that process.
+pub(crate) fn launch(global: &GlobalArgs, what: &str, may_prompt: bool) -> CliResult {
     let caught = Arc::new(AtomicUsize::new(0));
     for signal in stop_signals() {
         let number = usize::try_from(signal).expect("signal numbers are positive");
@@ -58,7 +59,12 @@ pub(crate) fn launch(global: &GlobalArgs, what: &str) -> CliResult {
         .spawn()
         .or_fail_to(format_args!("start the {what} in the background"))?;
     let wait = format!("wait for the {what}");
-    let result = match read_summary(&mut child, &caught).or_fail_to(&wait) {
+    let summary = if may_prompt {
+        read_summary(&mut child, &caught)
+    } else {
+        progress::during("Starting", || read_summary(&mut child, &caught))
+    };
+    let result = match summary.or_fail_to(&wait) {
         Ok(summary) if summary.is_empty() => {
             let status = child.wait().or_fail_to(&wait)?;
             // With these exit codes, the process has printed the reason itself.

@@ -56,7 +56,11 @@ pub(super) fn run(args: Args) -> CliResult {
     );
     let caller = match detached_process(&command) {
         Some(what) => match Caller::find() {
-            None => return detach::launch(&global, what),
+            None => {
+                let is_own_lab =
+                    matches!(command, Command::Network(NetworkArgs { command: None, .. }));
+                return detach::launch(&global, what, !is_own_lab);
+            }
             caller => caller,
         },
         None => None,
