@@ -15,6 +15,11 @@ use crate::mempool::{FeeRate, MempoolInfo};
 
 /// A bar of the fee histogram ends at the first change of fee rate after this many bytes.
 const BAR_BYTES: u64 = 50_000;
+/// The confirmation targets that Esplora estimates.
+const TARGETS: [u32; 28] = [
+    1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 144,
+    504, 1008,
+];
 
 /// Returns the mempool's statistics. Fails while the mempool would wrongly appear to lack
 /// transactions.
@@ -86,11 +91,9 @@ pub(super) async fn fee_estimates(State(site): State<Arc<Site>>) -> ApiResult {
         // Without an estimate there is no backlog, so the lowest estimate possible is enough.
         let lowest = info.min_fee_rate.max(info.incremental_fee);
         let block_size = site.reader().spec().max_block_size;
-        let estimates = (1..=25).chain([144, 504, 1008]).map(|target: u32| {
-            let estimate = site
-                .context
-                .mempool
-                .estimate_fee_blocking(target, block_size);
+        let mempool = &site.context.mempool;
+        let estimates = mempool.estimate_fees_blocking(TARGETS, block_size);
+        let estimates = TARGETS.iter().zip(estimates).map(|(target, estimate)| {
             let rate = estimate.map_or(lowest, |estimate| estimate.rate);
             (target.to_string(), json!(per_byte(rate)))
         });

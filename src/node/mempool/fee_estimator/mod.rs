@@ -102,28 +102,28 @@ impl Default for Estimator {
 
 impl Estimator {
     /// Combines the history with the current backlog.
-    /// See [`Pool::estimate_fee`](super::Pool::estimate_fee).
-    pub(super) fn estimate(
+    /// See [`Pool::estimate_fees`](super::Pool::estimate_fees).
+    pub(super) fn estimate<const N: usize>(
         &self,
         graph: &TxGraph,
         policy: &Policy,
         min_fee_rate: u64,
-        target: u32,
+        targets: [u32; N],
         max_block_size: u32,
-    ) -> Option<FeeEstimate> {
-        let target = target.clamp(1, MAX_TARGET);
+    ) -> [Option<FeeEstimate>; N] {
         let minimum = min_fee_rate
             .max(policy.min_relay_fee)
             .max(policy.incremental_fee);
-        let backlog = backlog_rate(graph, policy, u64::from(target) * u64::from(max_block_size));
-        let history = self.estimate_from_history(target);
-        if history.is_none() && backlog.is_none() {
-            return None;
-        }
-        let rate = history.map(|found| found.rate).max(backlog).unwrap_or(0);
-        Some(FeeEstimate {
-            rate: rate.max(minimum),
-            blocks: history.map_or(target, |found| found.blocks),
+        let mut backlog_rate = backlog_rates(graph, policy);
+        targets.map(|target| {
+            let target = target.clamp(1, MAX_TARGET);
+            let backlog = backlog_rate(u64::from(target) * u64::from(max_block_size));
+            let history = self.estimate_from_history(target);
+            let rate = history.map(|found| found.rate).max(backlog)?;
+            Some(FeeEstimate {
+                rate: rate.max(minimum),
+                blocks: history.map_or(target, |found| found.blocks),
+            })
         })
     }
 
@@ -258,21 +258,22 @@ impl Estimator {
     }
 }
 
-/// Returns a fee rate that outbids all but the best `capacity` bytes of the mempool, or `None`
-/// if the whole mempool fits.
-fn backlog_rate(graph: &TxGraph, policy: &Policy, capacity: u64) -> Option<u64> {
-    if graph.total().size <= capacity {
-        return None;
-    }
-    let mut size = 0;
-    for rank in graph.by_ancestor_score().iter().rev() {
-        size += graph.get(&rank.txid).map_or(0, |entry| entry.size());
-        if size > capacity {
-            let step = policy.incremental_fee;
-            return Some(rank.rate.per_kilobyte().saturating_add(step));
+/// Returns a function for the fee rate that outbids all but the best `capacity` bytes of the mempool,
+/// or `None` if the whole mempool fits. Its calls share one pass, so `capacity` must not decrease.
+fn backlog_rates(graph: &TxGraph, policy: &Policy) -> impl FnMut(u64) -> Option<u64> {
+    let mut ranks = graph.by_ancestor_score().iter().rev();
+    let (mut size, mut rate) = (0, 0);
+    move |capacity| {
+        if graph.total().size <= capacity {
+            return None;
         }
+        while size <= capacity {
+            let rank = ranks.next()?;
+            size += graph.get(&rank.txid).map_or(0, |entry| entry.size());
+            rate = rank.rate.per_kilobyte();
+        }
+        Some(rate.saturating_add(policy.incremental_fee))
     }
-    None
 }
 
 fn bucket_of(rate: u64) -> usize {

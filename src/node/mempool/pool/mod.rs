@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use quarry_core::primitives::{Amount, BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
 use quarry_core::util::sync::lock;
 
-use super::addresses::AddressDelta;
+use super::addresses::{AddressDelta, Amounts};
 use super::admission::{self, ChainView, Validator};
 use super::block_assembly::{self, TemplateTransactions};
 use super::entry::{AdmissionKind, Arrival, Candidate, Entry, EntryInfo, Replaced};
@@ -325,6 +325,12 @@ impl Pool {
             .collect()
     }
 
+    /// Like [`Self::address_transactions`], but in no order, and without reading their entries.
+    pub(crate) fn address_amounts(&self, key: &PubkeyHash) -> Vec<(Txid, Amounts)> {
+        let all = self.graph.addresses().of(key);
+        all.map(|(txid, amounts)| (*txid, *amounts)).collect()
+    }
+
     /// Removes expired transactions and their descendants. `now` is in Unix seconds.
     pub(crate) fn expire(&mut self, now: u64) {
         let Some(oldest) = now.checked_sub(self.policy.expiry) else {
@@ -335,24 +341,24 @@ impl Pool {
         }
     }
 
-    /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes.
-    /// Returns `None` if there is not enough data.
+    /// Estimates the fee rate needed to confirm within each of the ascending `targets`, in blocks of
+    /// `max_block_size` bytes. An estimate is `None` if there is not enough data.
     ///
-    /// `target` is capped at [`MAX_TARGET`](super::MAX_TARGET). If no fee rate met it, the nearest
+    /// A target is capped at [`MAX_TARGET`](super::MAX_TARGET). If no fee rate met it, the nearest
     /// higher target is used. The estimate is at least the mempool's minimum fee rate and the
     /// incremental relay fee, because the default minimum of 0 would not be a useful estimate.
-    pub(crate) fn estimate_fee(
+    pub(crate) fn estimate_fees<const N: usize>(
         &self,
-        target: u32,
+        targets: [u32; N],
         max_block_size: u32,
         now: u64,
-    ) -> Option<FeeEstimate> {
+    ) -> [Option<FeeEstimate>; N] {
         let min_fee_rate = self.rolling_min_fee(now);
         self.estimator.estimate(
             &self.graph,
             &self.policy,
             min_fee_rate,
-            target,
+            targets,
             max_block_size,
         )
     }

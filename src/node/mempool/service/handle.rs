@@ -149,7 +149,7 @@ pub(in crate::mempool) enum Command {
 /// stopped, queries return empty results and submissions fail with [`RejectError::Stopped`].
 ///
 /// # Panics
-/// The `_blocking` methods panic if called from within an async runtime.
+/// The `_blocking` methods panic if they have to wait within an async runtime.
 #[derive(Clone)]
 pub struct MempoolHandle {
     pub(in crate::mempool) commands: mpsc::Sender<Command>,
@@ -609,18 +609,29 @@ impl MempoolHandle {
     }
 
     /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes;
-    /// see [`Pool::estimate_fee`]. Returns `None` if there is not enough data.
+    /// see [`Pool::estimate_fees`]. Returns `None` if there is not enough data.
     pub(crate) fn estimate_fee_blocking(
         &self,
         target: u32,
         max_block_size: u32,
     ) -> Option<FeeEstimate> {
+        let [estimate] = self.estimate_fees_blocking([target], max_block_size);
+        estimate
+    }
+
+    /// Like [`Self::estimate_fee_blocking`], for several ascending targets.
+    pub(crate) fn estimate_fees_blocking<const N: usize>(
+        &self,
+        targets: [u32; N],
+        max_block_size: u32,
+    ) -> [Option<FeeEstimate>; N] {
         if let Some(rate) = self.fixed_fee_estimate() {
-            let blocks = target.clamp(1, MAX_TARGET);
-            return Some(FeeEstimate { rate, blocks });
+            let blocks = targets.map(|target| target.clamp(1, MAX_TARGET));
+            return blocks.map(|blocks| Some(FeeEstimate { rate, blocks }));
         }
         let now = (self.clock)();
-        self.query_blocking(move |pool| pool.estimate_fee(target, max_block_size, now))?
+        self.query_blocking(move |pool| pool.estimate_fees(targets, max_block_size, now))
+            .unwrap_or([None; N])
     }
 
     /// Returns the fee rate in sat/kvB that replaces every estimate, if one is set. Does not wait

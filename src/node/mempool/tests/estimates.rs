@@ -67,7 +67,7 @@ impl Market {
         let found = self
             .model
             .pool
-            .estimate_fee(target, capacity, self.model.now);
+            .estimate_fees([target], capacity, self.model.now)[0];
         found.map(|found| found.rate)
     }
 

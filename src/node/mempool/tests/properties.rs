@@ -209,7 +209,10 @@ proptest! {
             }
             model.revalidate();
             let events = format!("{:?}", model.pool.take_events());
-            let estimate = model.pool.estimate_fee(1, 1_000, model.now);
+            let (targets, now) = ([1, 2, 2, 5, 100], model.now);
+            let alone = targets.map(|target| model.pool.estimate_fees([target], 100, now)[0]);
+            assert_eq!(model.pool.estimate_fees(targets, 100, now), alone);
+            let [estimate] = model.pool.estimate_fees([1], 1_000, now);
             let entries = model.pool.entries();
             (before, events, entries, estimate, model.pool.has_deferred())
         });

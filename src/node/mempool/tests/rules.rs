@@ -377,7 +377,7 @@ fn estimator_stops_tracking_transactions_evicted_by_a_reorg() {
         model.connect(Vec::new());
     }
     let step = Policy::default().incremental_fee;
-    let found = model.pool.estimate_fee(1, 1_000_000, NOW);
+    let found = model.pool.estimate_fees([1], 1_000_000, NOW)[0];
     assert_eq!(found.map(|found| found.rate), Some(step));
 }
 
@@ -403,7 +403,7 @@ fn confirmation_in_a_missed_block_does_not_change_the_estimate() {
     }
     model.connect(seen);
     let estimate = |model: &Model| {
-        let found = model.pool.estimate_fee(2, 1_000_000, NOW);
+        let found = model.pool.estimate_fees([2], 1_000_000, NOW)[0];
         found.map(|found| found.rate)
     };
     assert_eq!(estimate(&model), Some(10_000));
