@@ -226,7 +226,7 @@ impl State {
     }
 
     /// Sorts mempool transactions by arrival, newest first.
-    pub(super) fn sort_newest_first(&self, transactions: &mut [(Txid, &Transaction)]) {
+    pub(super) fn sort_newest_first<T>(&self, transactions: &mut [(Txid, T)]) {
         let arrival = |txid: &Txid| self.entries.get(txid).map(|(_, arrival)| *arrival);
         transactions.sort_by_cached_key(|(txid, _)| Reverse(arrival(txid)));
     }

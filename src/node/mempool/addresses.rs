@@ -26,33 +26,74 @@ impl AddressDelta {
 #[derive(Debug, Default)]
 pub(super) struct AddressIndex(BTreeMap<(PubkeyHash, Txid), Amounts>);
 
-/// The satoshis that one transaction pays to and spends from one address.
-#[derive(Debug, Clone, Copy, Default)]
-struct Amounts {
-    received: u64,
-    spent: u64,
+/// What one transaction pays to and spends from one address.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Amounts {
+    /// In satoshis, as is `spent`.
+    pub(crate) received: u64,
+    pub(crate) spent: u64,
+    pub(crate) outputs: u32,
+    pub(crate) inputs: u32,
+}
+
+impl Amounts {
+    const fn add(&mut self, other: &Self) {
+        self.received += other.received;
+        self.spent += other.spent;
+        self.outputs += other.outputs;
+        self.inputs += other.inputs;
+    }
+}
+
+/// Returns the key and the amounts of each output and input of an entry.
+fn rows(entry: &Entry) -> impl Iterator<Item = ((PubkeyHash, Txid), Amounts)> {
+    let outputs = entry.tx.outputs.iter().filter_map(|output| {
+        let amounts = Amounts {
+            received: output.value.check().ok()?.units(),
+            outputs: 1,
+            ..Amounts::default()
+        };
+        Some(((output.script_pubkey.as_p2pkh()?, entry.txid), amounts))
+    });
+    outputs.chain(entry.spent.iter().map(|coin| {
+        let amounts = Amounts {
+            spent: coin.value.units(),
+            inputs: 1,
+            ..Amounts::default()
+        };
+        ((coin.pubkey_hash, entry.txid), amounts)
+    }))
 }
 
 impl AddressIndex {
-    pub(super) fn insert(&mut self, entry: &Entry) {
-        for output in &entry.tx.outputs {
-            if let (Some(key), Ok(value)) = (output.script_pubkey.as_p2pkh(), output.value.check())
-            {
-                self.0.entry((key, entry.txid)).or_default().received += value.units();
+    /// Indexes many entries much faster than [`Self::insert`]. The mempool waits meanwhile.
+    pub(super) fn new<'a>(entries: impl Iterator<Item = &'a Entry>) -> Self {
+        let prefix = |bytes: &[u8]| bytes.first_chunk().copied().map(u64::from_be_bytes);
+        let mut entries: Vec<&Entry> = entries.collect();
+        entries.sort_by_cached_key(|entry| entry.txid);
+        let mut rows: Vec<_> = entries.into_iter().flat_map(rows).collect();
+        // Comparing integers is much faster, and leaves next to nothing for the exact sort.
+        rows.sort_by_cached_key(|((key, _), _)| prefix(key.as_bytes()));
+        rows.sort_by_key(|(key, _)| *key);
+        rows.dedup_by(|next, first| {
+            let is_same = next.0 == first.0;
+            if is_same {
+                first.1.add(&next.1);
             }
-        }
-        for coin in &entry.spent {
-            let amounts = self.0.entry((coin.pubkey_hash, entry.txid)).or_default();
-            amounts.spent += coin.value.units();
+            is_same
+        });
+        Self(rows.into_iter().collect())
+    }
+
+    pub(super) fn insert(&mut self, entry: &Entry) {
+        for (key, amounts) in rows(entry) {
+            self.0.entry(key).or_default().add(&amounts);
         }
     }
 
     pub(super) fn remove(&mut self, entry: &Entry) {
-        let outputs = entry.tx.outputs.iter();
-        let paid = outputs.filter_map(|output| output.script_pubkey.as_p2pkh());
-        let spent = entry.spent.iter().map(|coin| coin.pubkey_hash);
-        for key in paid.chain(spent) {
-            self.0.remove(&(key, entry.txid));
+        for (key, _) in rows(entry) {
+            self.0.remove(&key);
         }
     }
 
@@ -71,7 +112,7 @@ impl AddressIndex {
         self.of(key).map(|(txid, _)| txid)
     }
 
-    fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Amounts)> {
+    pub(super) fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Amounts)> {
         let all = (*key, Txid::ZERO)..=(*key, Txid::from_bytes([u8::MAX; 32]));
         self.0
             .range(all)
@@ -84,6 +125,19 @@ mod tests {
     use super::*;
     use crate::mempool::Policy;
     use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, key_of, make_tx};
+
+    #[test]
+    fn index_built_at_once_equals_one_that_follows_each_entry() {
+        let mut model = Model::new(Policy::default(), 30);
+        model.pool.graph().addresses();
+        for number in 0..30 {
+            let tx = make_tx(&[initial_coin(number)], &[7, 7, 8 + u64::from(number)]);
+            model.submit(&tx).unwrap();
+        }
+        let graph = model.pool.graph();
+        assert!(graph.addresses().of(&key_of(7)).all(|it| it.1.outputs >= 2));
+        assert_eq!(AddressIndex::new(graph.iter()).0, graph.addresses().0);
+    }
 
     #[test]
     fn address_delta_lists_a_bounded_number_of_txids() {

@@ -71,13 +71,8 @@ impl TxGraph {
 
     /// Returns the index by address.
     pub(super) fn addresses(&self) -> &AddressIndex {
-        self.addresses.get_or_init(|| {
-            let mut index = AddressIndex::default();
-            for entry in self.iter() {
-                index.insert(entry);
-            }
-            index
-        })
+        self.addresses
+            .get_or_init(|| AddressIndex::new(self.iter()))
     }
 
     /// Returns the mining order, best last.
@@ -333,11 +328,17 @@ impl TxGraph {
     pub(super) fn clear_ordered_indexes(&mut self) {
         self.by_ancestor_score.clear();
         self.by_descendant_score.take();
-        self.addresses.take();
+        if let Some(index) = self.addresses.get_mut() {
+            *index = AddressIndex::default();
+        }
     }
 
     pub(super) fn rebuild_ordered_indexes(&mut self) {
         self.by_ancestor_score = self.iter().map(Entry::mining_rank).collect();
+        // Its next user must not find a large mempool without it.
+        if self.addresses.take().is_some() {
+            self.addresses();
+        }
     }
 
     pub(super) fn clear(&mut self) {

@@ -51,7 +51,7 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use addresses::AddressDelta;
+pub(crate) use addresses::{AddressDelta, Amounts};
 pub(crate) use block_assembly::{TemplateTransactions, TemplateTx};
 pub(crate) use difference::Summary;
 pub(crate) use entry::{EntryInfo, Package, TxSubmission};

@@ -1,23 +1,21 @@
 //! `/address/…` and `/scripthash/…`: totals, histories and UTXOs.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::{Path, Query, State};
 use itertools::Itertools;
 use quarry_core::keys::Address;
-use quarry_core::primitives::{CoinHasher, PubkeyHash, Transaction, TxOut, Txid, coins_of};
+use quarry_core::primitives::{CoinHasher, PubkeyHash, Txid, coins_of};
 use serde::{Deserialize, Serialize};
 
 use super::ApiResult;
 use super::json::{Status, TxJson, json};
 use super::view::{Unconfirmed, View, read, read_with, select, unindexed};
 use crate::explorer::error::RequestError;
-use crate::explorer::index::add_transaction;
 use crate::explorer::site::Site;
-use crate::explorer::spent::spent_outputs;
-use crate::mempool::Pool;
+use crate::mempool::{Amounts, Pool};
 use crate::storage::AddressTotals;
 
 /// Confirmed transactions per page. Clients take a shorter page for the last one.
@@ -66,11 +64,11 @@ impl Subject {
 
     /// Runs `work` with the key hash and the mempool transactions `wanted`. Returns the default for a
     /// script hash that no transaction has paid.
-    async fn read<T: Default + Send + 'static>(
+    async fn read<U: Send + 'static, T: Default + Send + 'static>(
         self,
         site: &Arc<Site>,
-        wanted: impl Fn(&Pool, &PubkeyHash) -> Unconfirmed + Clone + Send + 'static,
-        work: impl Fn(&View<'_>, PubkeyHash) -> Result<T, RequestError> + Clone + Send + 'static,
+        wanted: impl Fn(&Pool, &PubkeyHash) -> Unconfirmed<U> + Clone + Send + 'static,
+        work: impl Fn(&View<'_, U>, PubkeyHash) -> Result<T, RequestError> + Clone + Send + 'static,
     ) -> Result<T, RequestError> {
         let owner = match self {
             Self::Address(address) => Some(address.pubkey_hash()),
@@ -121,15 +119,10 @@ pub(super) async fn summary(
     Path(params): Path<Params>,
 ) -> ApiResult {
     let subject = Subject::parse(&site, kind, &params.id)?;
-    let totals = |view: &View<'_>, owner| {
-        Ok((
-            view.branch.totals(&owner, None)?,
-            mempool_totals(view, owner)?,
-        ))
+    let totals = |view: &View<'_, Amounts>, owner| {
+        Ok((view.branch.totals(&owner, None)?, mempool_totals(view)?))
     };
-    let (chain_stats, mempool_stats) = subject
-        .read(&site, Pool::address_transactions, totals)
-        .await?;
+    let (chain_stats, mempool_stats) = subject.read(&site, Pool::address_amounts, totals).await?;
     json(Summary {
         name: match subject {
             Subject::Address(address) => Name::Address(address.to_string()),
@@ -140,22 +133,24 @@ pub(super) async fn summary(
     })
 }
 
-fn mempool_totals(view: &View<'_>, owner: PubkeyHash) -> Result<AddressTotals, RequestError> {
-    let mut totals = HashMap::new();
-    for (_, tx) in in_mempool(view)? {
-        let spent = spent_outputs(view.site, Some(view.branch), tx)?;
-        let spent: Vec<TxOut> = spent.into_iter().flatten().collect();
-        add_transaction(&mut totals, tx, &spent);
+fn mempool_totals(view: &View<'_, Amounts>) -> Result<AddressTotals, RequestError> {
+    let mut totals = AddressTotals::default();
+    for (_, amounts) in in_mempool(view)? {
+        totals.funded_txo_count += u64::from(amounts.outputs);
+        totals.funded_txo_sum += u128::from(amounts.received);
+        totals.spent_txo_count += u64::from(amounts.inputs);
+        totals.spent_txo_sum += u128::from(amounts.spent);
+        totals.tx_count += 1;
     }
-    Ok(totals.remove(&owner).unwrap_or_default())
+    Ok(totals)
 }
 
 /// Returns the unconfirmed transactions of an address.
-fn in_mempool<'a>(view: &'a View<'_>) -> Result<Vec<(Txid, &'a Transaction)>, RequestError> {
+fn in_mempool<'a, T>(view: &'a View<'_, T>) -> Result<Unconfirmed<&'a T>, RequestError> {
     let mut unconfirmed = Vec::new();
     for (txid, tx) in &view.unconfirmed {
         if !view.is_mempool_behind || view.branch.position(txid)?.is_none() {
-            unconfirmed.push((*txid, &**tx));
+            unconfirmed.push((*txid, tx));
         }
     }
     Ok(unconfirmed)

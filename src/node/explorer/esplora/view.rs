@@ -19,15 +19,15 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// How often it checks whether they are ready.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Mempool transactions.
-pub(super) type Unconfirmed = Vec<(Txid, Arc<Transaction>)>;
+/// Mempool transactions, or what an endpoint needs of them.
+pub(super) type Unconfirmed<T = Arc<Transaction>> = Vec<(Txid, T)>;
 
 /// What an endpoint reads from.
-pub(super) struct View<'a> {
+pub(super) struct View<'a, T = Arc<Transaction>> {
     pub(super) site: &'a Site,
     pub(super) branch: &'a Branch,
     /// The mempool transactions that the endpoint has selected.
-    pub(super) unconfirmed: Unconfirmed,
+    pub(super) unconfirmed: Unconfirmed<T>,
     /// Whether the chain may have some of them, as it does if the mempool falls behind in a download.
     pub(super) is_mempool_behind: bool,
 }
@@ -50,10 +50,10 @@ pub(super) async fn read<T: Send + 'static>(
 /// Runs `work` with the chain, the index and the mempool's transactions `wanted` at one tip.
 /// Otherwise a transaction on its way between the mempool and a block could be missing from both,
 /// and a wallet would take it for evicted.
-pub(super) async fn read_with<T: Send + 'static>(
+pub(super) async fn read_with<U: Send + 'static, T: Send + 'static>(
     site: &Arc<Site>,
-    wanted: impl Fn(&Pool) -> Unconfirmed + Clone + Send + 'static,
-    work: impl Fn(&View<'_>) -> Result<T, RequestError> + Clone + Send + 'static,
+    wanted: impl Fn(&Pool) -> Unconfirmed<U> + Clone + Send + 'static,
+    work: impl Fn(&View<'_, U>) -> Result<T, RequestError> + Clone + Send + 'static,
 ) -> Result<T, RequestError> {
     let deadline = Instant::now() + TIMEOUT;
     loop {

@@ -80,7 +80,7 @@ impl Branch {
 
 /// Adds a transaction that spends `spent` to the totals of each address that it involves, and
 /// returns those addresses.
-pub(in crate::explorer) fn add_transaction(
+pub(super) fn add_transaction(
     totals: &mut HashMap<PubkeyHash, AddressTotals>,
     tx: &Transaction,
     spent: &[TxOut],

@@ -14,6 +14,6 @@ mod branch;
 mod builder;
 mod service;
 
-pub(super) use branch::{Branch, add_transaction};
+pub(super) use branch::Branch;
 pub(super) use builder::output_of;
 pub(super) use service::{Index, Scope};
