@@ -18,6 +18,8 @@ use super::term::progress;
 
 /// With more, a response with the largest blocks could exceed the limit of the RPC server.
 const BLOCKS_PER_REQUEST: usize = 24;
+/// With fewer, the round trips would dominate. With more, the responses take more memory.
+pub(crate) const HASHES_PER_REQUEST: usize = 1_000;
 /// How long to wait for the database lock, which another command or a node that is starting or
 /// stopping may hold.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -140,11 +142,12 @@ impl Backend {
                 return blocks.try_for_each(|raw| visit(&raw.or_fail()?));
             }
         };
-        for heights in &(0..=height).chunks(BLOCKS_PER_REQUEST) {
-            let hashes = self.hashes_at(heights)?;
-            let params = hashes.iter().map(|hash| json!([hash, 0]));
-            for text in client.get_each::<String>("getblock", params).or_fail()? {
-                visit(&hex::decode(text).or_fail_to("decode the getblock response")?)?;
+        for heights in &(0..=height).chunks(HASHES_PER_REQUEST) {
+            for hashes in self.hashes_at(heights)?.chunks(BLOCKS_PER_REQUEST) {
+                let params = hashes.iter().map(|hash| json!([hash, 0]));
+                for text in client.get_each::<String>("getblock", params).or_fail()? {
+                    visit(&hex::decode(text).or_fail_to("decode the getblock response")?)?;
+                }
             }
         }
         Ok(())

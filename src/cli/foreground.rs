@@ -70,7 +70,7 @@ pub(crate) fn start_output(
     let is_detached = caller.is_some();
     let caller = caller.map(Caller::errors).unwrap_or_default();
     let on_terminal = !is_detached && io::stdin().is_terminal() && io::stdout().is_terminal();
-    let interactive = !context.out.is_json() && on_terminal && is_foreground();
+    let interactive = !context.out.is_json() && on_terminal && is_foreground(io::stdin());
     let screen = interactive.then(|| Arc::new(Screen::default()));
     let colours = !is_detached && io::stderr().is_terminal();
     stream::never_block();

@@ -108,6 +108,20 @@ fn long_wait_shows_a_spinner() {
     wait_for(&datadir, "Waiting for the node");
 }
 
+/// It would overwrite the shell's prompt.
+#[test]
+fn background_job_shows_no_spinner() {
+    let datadir = DataDir::new();
+    let _terminal =
+        datadir.on_terminal("set -m; \"$quarry\" rpc --wait=3s uptime & wait; echo ended $?");
+    wait_for(&datadir, "ended 0");
+    let shown = fs::read_to_string(datadir.file("terminal.log")).unwrap();
+    assert!(
+        shown.contains("error") && !shown.contains("Waiting for the node"),
+        "{shown}"
+    );
+}
+
 /// The OS suspends a background job that reads the keyboard, so such a node must not enter
 /// interactive mode.
 #[test]

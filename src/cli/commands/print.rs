@@ -6,14 +6,11 @@ use itertools::Itertools;
 use serde::Serialize;
 
 use crate::cli::args::PrintArgs;
-use crate::cli::backend::{Backend, IfMissing};
+use crate::cli::backend::{Backend, HASHES_PER_REQUEST, IfMissing};
 use crate::cli::block_json::{self, pychain};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::term::output::JsonArray;
-
-/// With fewer, the round trips would dominate. With more, the responses take more memory.
-const HASHES_PER_REQUEST: usize = 1_000;
 
 /// Prints the active chain from the tip to the genesis block.
 pub(super) fn run(context: &Context, args: &PrintArgs) -> CliResult {

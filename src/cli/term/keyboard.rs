@@ -146,7 +146,7 @@ impl Terminal {
         let was_continued = (self.last_signal)
             .compare_exchange(CONTINUE, NO_SIGNAL, Ordering::SeqCst, Ordering::SeqCst)
             .is_ok();
-        if mode.has_ended || !is_foreground() {
+        if mode.has_ended || !is_foreground(io::stdin()) {
             mode.reads_keys = false;
         } else if was_continued || !mode.reads_keys {
             if self.is_controlling {
@@ -219,7 +219,7 @@ impl Mode {
     fn restore(&mut self) {
         if let Some(usual) = &self.usual
             && self.reads_keys
-            && is_foreground()
+            && is_foreground(io::stdin())
         {
             // This fails only if the terminal is gone.
             let _ = tcsetattr(stdin(), OptionalActions::Now, usual);

@@ -176,7 +176,7 @@ pub(crate) fn expect_secret() {
 /// Discards unread terminal input if a secret was expected. The shell would run the rest of a
 /// pasted secret as commands, and save it in its history.
 pub(crate) fn discard_typed_secrets() {
-    if EXPECTS_SECRET.load(Ordering::Relaxed) && super::screen::is_foreground() {
+    if EXPECTS_SECRET.load(Ordering::Relaxed) && super::screen::is_foreground(io::stdin()) {
         // A signal may have ended the command while another thread was at a prompt.
         let _ = crossterm::terminal::disable_raw_mode();
         // This fails only without a terminal.

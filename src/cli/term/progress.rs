@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
+use super::screen::is_foreground;
+
 /// A shorter wait shows no spinner, which would only flicker.
 const SPINNER_DELAY: Duration = Duration::from_secs(2);
 
@@ -42,12 +44,14 @@ pub(crate) fn spinner(what: &'static str) -> ProgressBar {
     spinner
 }
 
-/// Runs `work`, which must not prompt, and shows a spinner if it takes long.
+/// Runs `work`, which must not prompt, and shows a spinner if it takes long, except in a background job.
 pub(crate) fn during<T>(what: &'static str, work: impl FnOnce() -> T) -> T {
     let (running, ended) = channel::<()>();
     let show = move || {
-        if ended.recv_timeout(SPINNER_DELAY) == Err(RecvTimeoutError::Timeout) {
-            let spinner = spinner(what);
+        if ended.recv_timeout(SPINNER_DELAY) == Err(RecvTimeoutError::Timeout)
+            && is_foreground(std::io::stderr())
+        {
+            let spinner = spinner(what).with_elapsed(SPINNER_DELAY);
             let _ = ended.recv();
             spinner.finish_and_clear();
         }

@@ -76,7 +76,7 @@ impl Status {
     fn draw_below(&mut self, above: &str) -> io::Result<()> {
         let mut out = Vec::new();
         // The last rows of a background job's terminal belong to the shell.
-        if !is_foreground() {
+        if !is_foreground(io::stdin()) {
             self.height = 0;
             above.lines().try_for_each(|line| writeln!(out, "{line}"))?;
             return STDOUT.write(&out);
@@ -141,10 +141,9 @@ fn shorten(line: &str, width: usize) -> String {
 
 /// Returns false if this process is a background job (`quarry up &`). The OS would suspend a
 /// background job as soon as it changed the terminal mode.
-pub(crate) fn is_foreground() -> bool {
-    // The call fails if standard input is not our controlling terminal. Job control does not apply
-    // then.
-    !tcgetpgrp(io::stdin()).is_ok_and(|group| group != getpgrp())
+pub(crate) fn is_foreground(terminal: impl std::os::fd::AsFd) -> bool {
+    // The call fails if that is not our controlling terminal. Job control does not apply then.
+    !tcgetpgrp(terminal).is_ok_and(|group| group != getpgrp())
 }
 
 #[cfg(test)]

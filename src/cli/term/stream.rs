@@ -1,8 +1,8 @@
 //! Standard output and standard error. After [`never_block`], a reader that has stopped, such as a
 //! pager or a terminal after Ctrl-S, does not stop the process.
 //!
-//! A thread writes what cannot be written at once, because `O_NONBLOCK` would also apply to every other process that
-//! shares the pipe or terminal.
+//! A thread writes what cannot be written at once, because `O_NONBLOCK` would also apply to every
+//! other process that shares the pipe or terminal.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
