@@ -361,11 +361,7 @@ fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result
     engine.stats = stats;
     shared.events.publish_connected(blocks.iter().map(|staged| {
         let height = staged.record.height;
-        (
-            Some(staged.block.seen(height)),
-            height,
-            staged.checked.clone(),
-        )
+        (staged.block.seen(height), height, staged.checked.clone())
     }));
     engine.publish(ChainEvent::TipChanged {
         hash: stats.tip,

@@ -248,17 +248,14 @@ impl EventLog {
         self.tip_changes.subscribe()
     }
 
-    /// Announces that each block was connected at its height, and wakes the subscribers once. A
-    /// block that was stored in the same step comes with its [`BlockSeen`].
+    /// Announces that each block was stored and connected at its height, and wakes the subscribers once.
     pub(crate) fn publish_connected(
         &self,
-        blocks: impl IntoIterator<Item = (Option<BlockSeen>, u32, CheckedBlock)>,
+        blocks: impl IntoIterator<Item = (BlockSeen, u32, CheckedBlock)>,
     ) {
         self.append(|ring| {
             for (seen, height, block) in blocks {
-                if let Some(seen) = seen {
-                    ring.push(Event::BlockSeen(seen));
-                }
+                ring.push(Event::BlockSeen(seen));
                 let block = Arc::new(block);
                 ring.push(Event::Chain(ChainEvent::Connected { height, block }));
             }
