@@ -49,7 +49,7 @@ def chain_of(node: Node) -> Chain:
 
 
 class Payer:
-    """The owner of the busy address, who pays the wallet's addresses in turn, or a stranger."""
+    """The owner of the busy address, who pays the wallet's addresses in turn, or another one."""
 
     def __init__(self, node: Node, scale: int) -> None:
         self.node, self.scale = node, scale
