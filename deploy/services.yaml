@@ -24,8 +24,8 @@ services:
       - QUARRY_PUBLISHED_PORT=0
       # For the lab and for applications, which need the password.
       - QUARRY_RPC_LISTEN=0.0.0.0:7668
-      # The most coins that the faucet pays per request; 0 turns it off.
-      - QUARRY_FAUCET=${QUARRY_FAUCET:-10}
+      # The most coins that the faucet pays per request. Unless it is set, only replica 1 of /data/own.toml has a faucet.
+      - QUARRY_FAUCET
       - QUARRY_ESPLORA_BROADCAST=${QUARRY_ESPLORA_BROADCAST:-all}
       - QUARRY_ESPLORA_CORS
       # dev, regtest or the path of a spec file inside the container, such as /etc/quarry/lab.toml. The volume remembers it.

@@ -214,6 +214,7 @@ test_entrance() {
         '.[] | select(.metadata.name == "net-entrance").spec.selector == {"statefulset.kubernetes.io/pod-name": "net-1"}'
     holds "a rendering that cannot see the volumes keeps their genesis block" \
         'the("ConfigMap").data["chain.toml"] | contains("message = \"Quarry lab\"")'
+    holds "and gives none of their coins away" 'variable("QUARRY_FAUCET").value == "0"'
     rejects 'genesis block' --set lanAddress=192.0.2.7
     "$quarry" --chain dev chain show > dev.toml
     rejects 'genesis block' --set lanAddress=192.0.2.7 --set-file chainSpec=dev.toml

@@ -94,6 +94,8 @@ test_guest() {
     check "and a wallet behind the entrance has the coins" eventually is 4 shop_balance
     check "a service of the project reaches the entrance by its name" \
         prints "Paid 1" compose exec -T lab quarry faucet --url entrance:7669 $nobody
+    check "the other replicas have no faucet" \
+        fails_with 'has no faucet' compose exec -T --index 2 node quarry faucet --url 127.0.0.1:7669 $nobody
     check "RPC is not on the LAN" fails_with 'connect' http "$QUARRY_LAN_ADDRESS:${rpc#*:}"
 }
 
@@ -180,6 +182,8 @@ test_other_volumes() {
         QUARRY_CHAIN=$chain check "$chain is not opened to the LAN" fails_with own.toml network --num-nodes 1
     done
     check "and the volume has not stored it" prints "$invitation" network --num-nodes 1
+    QUARRY_LAN_ADDRESS='' QUARRY_CHAIN=dev start --num-nodes 1 --no-dashboard
+    check "a volume on another chain gives no coins away" fails_with 'has no faucet' request_coins
 }
 
 clean() {
