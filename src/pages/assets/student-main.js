@@ -1,6 +1,6 @@
 // Starts the student's page, and draws it whenever something changes.
 
-import { byId, h, render } from "./common/dom.js";
+import { byId, h, render, renderOrHide } from "./common/dom.js";
 import { language, languageMenu, loadLanguage, tr, trLater } from "./common/language.js";
 import { Actions } from "./student/actions.js";
 import { attackPanel } from "./student/attack.js";
@@ -79,10 +79,7 @@ function open(tab) {
 }
 
 /** Fills an element of join.html, and hides it if there is nothing to show. @param {string} id @param {Child} content */
-function fill(id, content) {
-  byId(id).hidden = !content;
-  render(byId(id), content);
-}
+const fill = (id, content) => renderOrHide(byId(id), content);
 
 /** @param {Me} me */
 const header = (me) => [

@@ -146,6 +146,12 @@ export const facts = (rows) =>
     rows.map(([term, value]) => [h("dt", null, term), h("dd", null, value)]),
   );
 
+/** @param {string} selector @param {string[]} titles @param {Child} rows */
+export function table(selector, titles, rows) {
+  const cells = titles.map((title) => h("th", null, title));
+  return h(selector, null, h("thead", null, h("tr", null, cells)), h("tbody", null, rows));
+}
+
 /** Folds an English sentence of the lab away, on a page in another language. @param {string} text */
 export const labSentence = (text) =>
   h("details", null, h("summary", null, tr("Details")), h("bdi", { lang: "en" }, text));

@@ -2,7 +2,7 @@
 
 import { branchWith, groupColor } from "../model/census.js";
 import { h } from "../common/dom.js";
-import { dot, opener } from "../common/widgets.js";
+import { dot, opener, table } from "../common/widgets.js";
 import { count, percent } from "../common/words.js";
 
 /**
@@ -55,10 +55,7 @@ export function groupTable(view, census) {
       cells.map((cell) => h("td", null, cell)),
     );
   });
-  const titles = ["Group", "Nodes", "Hash share", "Tips"].map((title) => h("th", null, title));
+  const titles = ["Group", "Nodes", "Hash share", "Tips"];
   const note = `This table counts all ${count(census.nodes, "node")}, and the tree has every block. The graph, the list of nodes and the delays cover a sample of ${view.snapshot.nodes.length}.`;
-  return [
-    h("table.groups", null, h("thead", null, h("tr", null, titles)), h("tbody", null, rows)),
-    h("p.muted", null, note),
-  ];
+  return [table("table.groups", titles, rows), h("p.muted", null, note)];
 }

@@ -3,7 +3,7 @@
 import { h } from "../common/dom.js";
 import { conditionBadge, stateBadge, tipOpener } from "./node-panel.js";
 import { minedBlocks } from "../model/statistics.js";
-import { nodeChip } from "../common/widgets.js";
+import { nodeChip, table } from "../common/widgets.js";
 import { holdings, percent } from "../common/words.js";
 
 /** @typedef {import("../model/view.js").View} View */
@@ -55,18 +55,5 @@ export function nodeTable(view) {
     ...(hasBalances ? ["Balance"] : []),
     ...(hasVersions ? ["Version"] : []),
   ];
-  return h(
-    "table",
-    null,
-    h(
-      "thead",
-      null,
-      h(
-        "tr",
-        null,
-        titles.map((title) => h("th", null, title)),
-      ),
-    ),
-    h("tbody", null, rows),
-  );
+  return table("table", titles, rows);
 }

@@ -2,7 +2,7 @@
 
 import { attendance, classControls, hasClassBar } from "./class-bar.js";
 import { h } from "../common/dom.js";
-import { actionButton, actionForm, empty, nodeChip } from "../common/widgets.js";
+import { actionButton, actionForm, empty, nodeChip, table } from "../common/widgets.js";
 import { amount } from "../common/words.js";
 
 /**
@@ -133,20 +133,9 @@ function rows(view, student) {
 /** @param {View} view */
 export function roster(view) {
   const { students } = view.classroom;
-  const titles = TITLES.map((title) => h("th", null, title));
+  const body = students.map((student) => rows(view, student));
   return [
     !hasClassBar(view) && h("div.class-state", null, attendance(view), classControls(view)),
-    students.length
-      ? h(
-          "table.roster",
-          null,
-          h("thead", null, h("tr", null, titles)),
-          h(
-            "tbody",
-            null,
-            students.map((student) => rows(view, student)),
-          ),
-        )
-      : empty("Students appear here as they join."),
+    body.length ? table("table.roster", TITLES, body) : empty("Students appear here as they join."),
   ];
 }

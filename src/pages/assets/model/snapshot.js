@@ -125,17 +125,6 @@ export class Snapshot {
     this.#findStuckNodes();
   }
 
-  /** The latest inspection of a real payment, and the latest falsified copy since then. */
-  get inspections() {
-    const { inspections } = this.model;
-    const known = inspections.values.slice(0, inspections.indexAt(this.t) + 1);
-    const latest = known.at(-1);
-    return {
-      original: known.findLast(({ kind }) => kind === "original"),
-      falsified: latest?.kind === "original" ? undefined : latest,
-    };
-  }
-
   /**
    * Returns the transactions in a node's mempool, the oldest first, without background payments.
    * @param {number} node

@@ -1,7 +1,7 @@
 // Says why a request has failed, in the student's language. The lab's own sentences are English.
 
-import { h } from "../common/dom.js";
 import { language, tr, trLater } from "../common/language.js";
+import { labSentence } from "../common/widgets.js";
 import { codeOf, LOST, messageOf } from "./api.js";
 
 /** By the lab's codes. The join form has its own advice for the others. @type {Record<string, string>} */
@@ -27,11 +27,6 @@ export function explain(error) {
   if (language.code === "en") return messageOf(error);
   return [
     tr(SENTENCES[codeOf(error)] ?? trLater("That did not work. Try again, or ask the teacher.")),
-    h(
-      "details",
-      null,
-      h("summary", null, tr("Details")),
-      h("bdi", { lang: "en" }, messageOf(error)),
-    ),
+    labSentence(messageOf(error)),
   ];
 }
