@@ -105,7 +105,7 @@ impl Run {
         let interval = scenario.config.interval().unwrap_or_default();
         let is_slow = interval.as_secs() >= 60 && !scenario.has_captions();
         let simulation = Rc::new(Simulation::new(
-            scenario.config(),
+            scenario.config.clone(),
             if is_slow { FAST_SPEED } else { 1.0 },
             CancellationToken::new(),
         ));
@@ -189,7 +189,7 @@ impl Run {
     }
 
     fn act(&self, body: &str) -> Result<Pending, LabError> {
-        match serde_json::from_str(body).map_err(|error| LabError::invalid(error.to_string()))? {
+        match serde_json::from_str(body).map_err(LabError::invalid)? {
             Action::Next {} if self.task.is_some() => match self.next.press() {
                 true => Ok(ready(json!(Outcome::done("next step")))),
                 false => Err(LabError::no_lesson_waiting()),

@@ -1,7 +1,7 @@
 //! The errors of a lab.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use quarry_core::primitives::Amount;
 use quarry_core::util::input::excerpt;
@@ -83,8 +83,8 @@ pub enum LabError {
 }
 
 impl LabError {
-    pub fn invalid(text: impl Into<String>) -> Self {
-        Self::Invalid(text.into())
+    pub fn invalid(text: impl ToString) -> Self {
+        Self::Invalid(text.to_string())
     }
 
     /// Returns the error for a `next` that no caption is waiting for.
@@ -139,5 +139,10 @@ impl LabError {
     pub fn io(action: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
         let action = action.into();
         move |source| Self::Io { action, source }
+    }
+
+    /// Returns a function that describes the failure of `action`, such as "write", on a path.
+    pub fn file(action: &str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
+        Self::io(format!("{action} {}", path.display()))
     }
 }

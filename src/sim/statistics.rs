@@ -182,6 +182,13 @@ pub enum Sample {
     PerHour { flow: Flow, durations: Moments },
 }
 
+impl Default for Sample {
+    /// Returns a proportion without any outcomes.
+    fn default() -> Self {
+        Self::proportion(0, 0)
+    }
+}
+
 impl Sample {
     /// A proportion of independent outcomes.
     pub const fn proportion(hits: usize, total: usize) -> Self {

@@ -19,7 +19,7 @@ use super::gifts::give_coins;
 use super::miner::Miner;
 use super::names::{look_alike, tidy_name};
 use super::rejection::{Reason, Rejection};
-use super::roster::{hash, last_retired_id, random_bytes};
+use super::roster::{hash, last_retired_id, random_token};
 use super::state::{Class, Member, State};
 use crate::nodes::StudentNodes;
 
@@ -126,10 +126,7 @@ pub(crate) fn join(
     request: &JoinRequest,
     address: Option<IpAddr>,
 ) -> Result<Joined, Rejection> {
-    let token = match &request.token {
-        Some(token) => token.clone(),
-        None => hex::encode(random_bytes::<16>()?),
-    };
+    let token = request.token.clone().map_or_else(random_token, Ok)?;
     let nodes = class.state().network()?.nodes.clone();
     nodes.wait_until_started()?;
     let seating = lock(&class.seating);

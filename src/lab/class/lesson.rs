@@ -37,6 +37,7 @@ pub(crate) struct LessonPage {
     own: Option<Inspection>,
 }
 
+#[derive(Default)]
 pub(super) struct Lesson {
     pub(super) entry: LessonEntry,
     caption: Option<Arc<Record>>,
@@ -64,17 +65,8 @@ impl Lesson {
     pub(super) fn new(entry: LessonEntry, task_steps: Vec<usize>) -> Self {
         Self {
             entry,
-            caption: None,
-            inspections: Vec::new(),
-            past: BTreeMap::new(),
-            reviewed: None,
             task_steps,
-            step: 0,
-            task: None,
-            met: HashMap::new(),
-            has_students: false,
-            choices: HashMap::new(),
-            payments: HashMap::new(),
+            ..Self::default()
         }
     }
 

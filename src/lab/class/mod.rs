@@ -42,7 +42,7 @@ pub(crate) use counts::update_counts;
 pub(crate) use overview::status;
 pub use overview::{EXPORT_COLUMNS, export, stored_status};
 pub(crate) use rejection::{Reason, Rejection};
-pub(crate) use roster::{check_roster, has_roster, retire_roster};
+pub(crate) use roster::{check_roster, has_roster, random_token, retire_roster};
 pub use settings::{ClassSettings, DEFAULT_SIZE, MAX_SIZE, PublicUrl};
 pub(crate) use state::Class;
 pub(crate) use student::{Choice, Find, Student};

@@ -69,6 +69,11 @@ pub(super) fn random_bytes<const N: usize>() -> Result<[u8; N], LabError> {
     Ok(bytes)
 }
 
+/// Returns a new secret of 128 bits, in hexadecimal.
+pub(crate) fn random_token() -> Result<String, LabError> {
+    random_bytes::<16>().map(hex::encode)
+}
+
 pub(super) fn hash(token: &str) -> String {
     hex::encode(sha256(token.as_bytes()))
 }
@@ -94,7 +99,7 @@ pub(crate) fn retire_roster(lab: &Lab) -> Result<Option<PathBuf>, LabError> {
         .map(|number| path.with_extension(format!("backup-{number}.json")))
         .find(|backup| backup.symlink_metadata().is_err())
         .expect("a directory has fewer than 2^64 entries");
-    fs::rename(&path, &backup).map_err(LabError::io(format!("rename {}", path.display())))?;
+    fs::rename(&path, &backup).map_err(LabError::file("rename", &path))?;
     Ok(Some(backup))
 }
 
@@ -156,7 +161,7 @@ impl Roster {
     pub(super) fn load(path: &Path) -> Result<Self, LabError> {
         let bytes = match fs::read(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Self::new(),
-            read => read.map_err(LabError::io(format!("read {}", path.display())))?,
+            read => read.map_err(LabError::file("read", path))?,
         };
         let reason = match serde_json::from_slice::<Self>(&bytes) {
             Ok(roster) if roster.quarry_class == VERSION => return Ok(roster),
@@ -189,7 +194,7 @@ impl Roster {
     pub(super) fn save(&self, path: &Path) -> Result<(), LabError> {
         let bytes = serde_json::to_vec(self).map_err(io::Error::other);
         let written = bytes.and_then(|bytes| write_atomic(path, &bytes, Readers::Owner));
-        written.map_err(LabError::io(format!("write {}", path.display())))
+        written.map_err(LabError::file("write", path))
     }
 
     /// Case, spaces and dashes do not matter.

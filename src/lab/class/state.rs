@@ -211,7 +211,7 @@ impl State {
 
 /// A class. Any thread may use it.
 pub(crate) struct Class {
-    pub(super) settings: ClassSettings,
+    pub(crate) settings: ClassSettings,
     state: Mutex<State>,
     /// Held while seats or nodes are added or changed, so that both have the same order and names.
     pub(super) seating: Mutex<()>,
@@ -229,8 +229,7 @@ impl Class {
     /// Reads or creates the class of a lab, whose lock the caller holds.
     pub(crate) fn open(lab: &Lab, settings: ClassSettings) -> Result<Self, LabError> {
         let home = lab.home();
-        create_private_dir_all(&home)
-            .map_err(LabError::io(format!("create directory {}", home.display())))?;
+        create_private_dir_all(&home).map_err(LabError::file("create directory", &home))?;
         let mut roster = Roster::load(&lab.roster_file())?;
         roster.shares_addresses &= settings.per_address.is_none();
         let class = Self {
@@ -245,10 +244,6 @@ impl Class {
         };
         class.save()?;
         Ok(class)
-    }
-
-    pub(crate) const fn settings(&self) -> &ClassSettings {
-        &self.settings
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {

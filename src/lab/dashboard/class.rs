@@ -16,15 +16,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::audience::Audience;
-use super::response::{busy, error, read_json};
+use super::response::{Handled, busy, error, read_json, run_blocking};
 use super::site::{Site, bearer_token};
 use crate::class::{self, Choice, Class, Find, JoinRequest, Reason, Rejection, Student};
 
 /// The address of a request's device, unless many students may share it.
 #[derive(Clone, Copy)]
 pub(super) struct Device(pub(super) Option<IpAddr>);
-
-type Handled = Result<Response, Response>;
 
 const fn status_of(code: Reason) -> StatusCode {
     match code {
@@ -96,9 +94,7 @@ async fn respond<T: Serialize + Send + 'static>(
     permits: &PermitPool,
     work: impl FnOnce() -> Result<T, Rejection> + Send + 'static,
 ) -> Handled {
-    let permit = permits.acquire().await.ok_or_else(busy)?;
-    let result = permit.run(work).await;
-    let result = result.map_err(|panic| error(StatusCode::INTERNAL_SERVER_ERROR, panic))?;
+    let result = run_blocking(permits, work).await?;
     Ok(Json(checked(site, audience, result).await?).into_response())
 }
 

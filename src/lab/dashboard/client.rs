@@ -17,6 +17,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a response in bytes. A saved run can have tens of megabytes.
 const MAX_RESPONSE: u64 = 1 << 30;
 
+type Sent = Result<Response<ureq::Body>, ureq::Error>;
+
 /// A connection to a running lab.
 pub struct Client {
     pub endpoint: Endpoint,
@@ -34,6 +36,12 @@ fn agent() -> ureq::Agent {
         .into()
 }
 
+fn get(endpoint: &Endpoint, name: &str, timeout: Option<Duration>) -> Sent {
+    let request = agent().get(format!("{}api/{name}", endpoint.url));
+    let request = request.header("Authorization", endpoint.bearer());
+    request.config().timeout_global(timeout).build().call()
+}
+
 impl Client {
     /// Finds the running lab. With `chain`, the lab must run on the chain of that name.
     pub fn find(lab: &Lab, chain: Option<&str>) -> Result<Self, LabError> {
@@ -42,24 +50,21 @@ impl Client {
         let path = lab.endpoint_file();
         let bytes = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(not_running()),
-            read => read.map_err(LabError::io(format!("read {}", path.display())))?,
+            read => read.map_err(LabError::file("read", &path))?,
         };
         let endpoint: Endpoint = serde_json::from_slice(&bytes).map_err(|_| not_running())?;
         // A killed lab leaves its file, and a copied data directory has one. Neither is locked.
         if !lab.is_locked().unwrap_or(false) {
             return Err(not_running());
         }
-        // The process that holds the lock may not have replaced the file yet.
-        let access = agent()
-            .get(format!("{}api/access", endpoint.url))
-            .header("Authorization", endpoint.bearer());
         let silent = |why: &str| {
             LabError::Remote(format!(
                 "the network at {} (process {}) is running, but does not respond: {why}",
                 endpoint.url, endpoint.pid
             ))
         };
-        match access.config().timeout_global(Some(TIMEOUT)).build().call() {
+        // The process that holds the lock may not have replaced the file yet.
+        match get(&endpoint, "access", Some(TIMEOUT)) {
             Ok(response) if response.status() == StatusCode::NO_CONTENT => {}
             Ok(response) if response.status() == StatusCode::SERVICE_UNAVAILABLE => {
                 return Err(silent("it has too many connections; try again"));
@@ -80,21 +85,12 @@ impl Client {
     }
 
     pub fn status(&self) -> Result<Status, LabError> {
-        let request = agent().get(format!("{}api/status", self.endpoint.url));
-        self.read(
-            request
-                .header("Authorization", self.endpoint.bearer())
-                .config()
-                .timeout_global(Some(TIMEOUT))
-                .build()
-                .call(),
-        )
+        self.read(get(&self.endpoint, "status", Some(TIMEOUT)))
     }
 
     /// Applies an action. The lab bounds the time that it takes.
     pub fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
-        let body =
-            serde_json::to_string(action).map_err(|error| LabError::invalid(error.to_string()))?;
+        let body = serde_json::to_string(action).map_err(LabError::invalid)?;
         let request = agent().post(format!("{}api/action", self.endpoint.url));
         self.read(
             request
@@ -106,22 +102,14 @@ impl Client {
 
     /// Returns the saved run.
     pub fn replay(&self) -> Result<String, LabError> {
-        let request = agent().get(format!("{}api/replay", self.endpoint.url));
-        self.read_text(
-            request
-                .header("Authorization", self.endpoint.bearer())
-                .call(),
-        )
+        self.read_text(get(&self.endpoint, "replay", None))
     }
 
     fn failed(&self, error: io::Error) -> LabError {
         LabError::io(format!("reach the network at {}", self.endpoint.url))(error)
     }
 
-    fn read<T: DeserializeOwned>(
-        &self,
-        response: Result<Response<ureq::Body>, ureq::Error>,
-    ) -> Result<T, LabError> {
+    fn read<T: DeserializeOwned>(&self, response: Sent) -> Result<T, LabError> {
         serde_json::from_str(&self.read_text(response)?).map_err(|error| {
             LabError::Remote(format!(
                 "invalid response from the network at {}: {error}; if it runs another release of \
@@ -131,10 +119,7 @@ impl Client {
         })
     }
 
-    fn read_text(
-        &self,
-        response: Result<Response<ureq::Body>, ureq::Error>,
-    ) -> Result<String, LabError> {
+    fn read_text(&self, response: Sent) -> Result<String, LabError> {
         let mut response = response.map_err(|error| self.failed(error.into_io()))?;
         let body = response.body_mut().with_config().limit(MAX_RESPONSE);
         let text = (body.read_to_string()).map_err(|error| self.failed(error.into_io()))?;

@@ -4,8 +4,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::http::HeaderMap;
+use axum::response::IntoResponse;
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::build::VERSION;
 use quarry_node::http::MetricsPage;
@@ -13,24 +13,15 @@ use quarry_sim::model::event::Event;
 use quarry_sim::model::log::Log;
 use quarry_sim::model::status::{NodeStatus, Status};
 
-use super::response::{busy, error};
+use super::response::{Handled, busy, run_blocking};
 use super::site::Site;
 
-pub(super) async fn metrics(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
-    let Ok(_waiting) = site.capacity(&headers).waiting.try_acquire() else {
-        return busy();
-    };
-    let Some(permit) = site.scrapes.acquire().await else {
-        return busy();
-    };
+pub(super) async fn metrics(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled {
+    let waiting = &site.capacity(&headers).waiting;
+    let _waiting = waiting.try_acquire().map_err(|_| busy())?;
     let network = Arc::clone(&site.network);
-    match permit
-        .run(move || render(&network.status(""), network.log()))
-        .await
-    {
-        Ok(page) => page.into_response(),
-        Err(panic) => error(StatusCode::INTERNAL_SERVER_ERROR, panic),
-    }
+    let work = move || render(&network.status(""), network.log());
+    Ok(run_blocking(&site.scrapes, work).await?.into_response())
 }
 
 fn render(status: &Status, log: &Log) -> MetricsPage {

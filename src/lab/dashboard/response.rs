@@ -7,12 +7,15 @@ use axum::body::Bytes;
 use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use quarry_node::http::PermitPool;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 /// Time that a client has to send a body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) type Handled = Result<Response, Response>;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct ErrorBody {
@@ -29,6 +32,16 @@ pub(super) fn busy() -> Response {
         StatusCode::SERVICE_UNAVAILABLE,
         "the lab is busy; try again",
     )
+}
+
+/// Runs `work` on a blocking thread, once one of `permits` is free.
+pub(super) async fn run_blocking<T: Send + 'static>(
+    permits: &PermitPool,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Response> {
+    let permit = permits.acquire().await.ok_or_else(busy)?;
+    let result = permit.run(work).await;
+    result.map_err(|panic| error(StatusCode::INTERNAL_SERVER_ERROR, panic))
 }
 
 /// Reads a JSON body, whatever its content type.

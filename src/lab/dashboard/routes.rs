@@ -21,7 +21,7 @@ use quarry_sim::model::action::Action;
 use quarry_sim::model::details::Query;
 
 use super::audience::Audience;
-use super::response::{busy, error, read_json};
+use super::response::{Handled, busy, error, read_json, run_blocking};
 use super::site::Site;
 use super::{class, events, explorers, metrics, open, parameters, privacy, replay};
 use crate::class::Reason;
@@ -123,7 +123,7 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
     if let Some(public) = site
         .class
         .as_ref()
-        .and_then(|class| class.settings().url.as_ref())
+        .and_then(|class| class.settings.url.as_ref())
     {
         // This origin is the lab's own, whatever `Host` a proxy sends.
         if request
@@ -265,16 +265,13 @@ async fn language(State(site): State<Arc<Site>>, Path(code): Path<String>) -> Re
     }
 }
 
-async fn saved_run(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
+async fn saved_run(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled {
     let (permits, _waiting) = match site.has_token(&headers) {
         true => (&site.actions, None),
         false => match site.viewers.waiting.try_acquire() {
             Ok(waiting) => (&site.replays, Some(waiting)),
-            Err(_) => return busy(),
+            Err(_) => return Err(busy()),
         },
-    };
-    let Some(permit) = permits.acquire().await else {
-        return busy();
     };
     let (log, directory) = (site.network.log().clone(), site.lab.path());
     let headers = [
@@ -284,13 +281,8 @@ async fn saved_run(State(site): State<Arc<Site>>, headers: HeaderMap) -> Respons
             "attachment; filename=\"quarry-run.html\"",
         ),
     ];
-    match permit
-        .run(move || replay::render(&log, Some(&directory)))
-        .await
-    {
-        Ok(page) => (headers, page).into_response(),
-        Err(panic) => error(StatusCode::INTERNAL_SERVER_ERROR, panic),
-    }
+    let page = run_blocking(permits, move || replay::render(&log, Some(&directory))).await?;
+    Ok((headers, page).into_response())
 }
 
 async fn query(

@@ -15,8 +15,7 @@ use tokio::task::JoinHandle;
 
 use super::routes::router;
 use super::site::{Access, Site};
-use super::ticket::random_token;
-use crate::class::Class;
+use crate::class::{Class, random_token};
 use crate::directory::{Endpoint, Lab, reachable};
 
 /// The default port. If it is in use, the OS chooses one.
@@ -72,7 +71,7 @@ impl Dashboard {
         };
         endpoint.publish(&lab.endpoint_file())?;
         let stop = network.stop_token().clone();
-        let seats = class.as_ref().map_or(0, |class| class.settings().size);
+        let seats = class.as_ref().map_or(0, |class| class.settings.size);
         let limits = Limits {
             connections: MAX_CONNECTIONS + CONNECTIONS_PER_STUDENT * seats,
         };

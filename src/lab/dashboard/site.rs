@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use super::addresses::AddressLimits;
 use super::audience::Audience;
-use super::response::{busy, error};
+use super::response::{error, run_blocking};
 use super::ticket::Ticket;
 use crate::class::Class;
 use crate::directory::{Endpoint, Lab};
@@ -119,7 +119,7 @@ impl Site {
     ) -> Self {
         let per_address = class
             .as_ref()
-            .and_then(|own| own.settings().seats_per_address());
+            .and_then(|own| own.settings.seats_per_address());
         Self {
             hosts: HostPolicy::new(access.hosts),
             ticket: access.ticket,
@@ -157,12 +157,8 @@ impl Site {
 
     /// Returns the response for a request without the right token.
     pub(super) fn reject(&self, headers: &HeaderMap) -> Option<Response> {
-        (!self.has_token(headers)).then(Self::needs_token)
-    }
-
-    fn needs_token() -> Response {
         let message = "controls need the token: open the URL that `quarry network status` prints";
-        error(StatusCode::FORBIDDEN, message)
+        (!self.has_token(headers)).then(|| error(StatusCode::FORBIDDEN, message))
     }
 
     pub(super) fn has_student_token(&self, headers: &HeaderMap) -> bool {
@@ -192,14 +188,11 @@ impl Site {
         audience: &Audience,
         work: impl FnOnce(&dyn LiveNetwork) -> Result<T, LabError> + Send + 'static,
     ) -> Response {
-        let Some(permit) = permits.acquire().await else {
-            return busy();
-        };
         let network = Arc::clone(&self.network);
-        match permit.run(move || work(&*network)).await {
+        match run_blocking(permits, move || work(&*network)).await {
             Ok(Ok(result)) => Json(result).into_response(),
             Ok(Err(failure)) => Self::failure(audience, &failure),
-            Err(panic) => error(StatusCode::INTERNAL_SERVER_ERROR, panic),
+            Err(response) => response,
         }
     }
 }

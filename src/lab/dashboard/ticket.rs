@@ -4,7 +4,6 @@
 //! file would not reach a browser in a sandbox, or one on the Windows side of WSL. The arguments
 //! therefore hold a ticket, which works once, and only for the lab's user on the lab's machine.
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -14,6 +13,7 @@ use quarry_core::util::sync::lock;
 use quarry_sim::error::LabError;
 use subtle::ConstantTimeEq;
 
+use crate::class::random_token;
 use crate::directory::Endpoint;
 
 /// How long a browser has to start. If it never does, the ticket ends after this time.
@@ -50,14 +50,6 @@ impl Ticket {
 pub(super) fn is_own_connection(client: SocketAddr, server: SocketAddr) -> bool {
     let ip = client.ip().to_canonical();
     (ip.is_loopback() || ip == server.ip()) && !is_of_another_user(client.port(), server.port())
-}
-
-pub(super) fn random_token() -> Result<String, LabError> {
-    let mut token = [0; 16];
-    getrandom::fill(&mut token)
-        .map_err(io::Error::other)
-        .map_err(LabError::io("generate a token"))?;
-    Ok(hex::encode(token))
 }
 
 #[cfg(test)]

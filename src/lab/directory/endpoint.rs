@@ -46,7 +46,7 @@ impl Endpoint {
     pub(crate) fn publish(&self, path: &Path) -> Result<(), LabError> {
         let written = serde_json::to_vec_pretty(self).map_err(io::Error::other);
         let written = written.and_then(|bytes| write_atomic(path, &bytes, Readers::Owner));
-        written.map_err(LabError::io(format!("write {}", path.display())))
+        written.map_err(LabError::file("write", path))
     }
 
     /// Returns the URL that enables the dashboard's controls. Browsers send a fragment to no server.

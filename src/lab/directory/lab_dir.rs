@@ -155,10 +155,9 @@ impl Lab {
                 return Err(LabError::Foreign(path.clone()));
             }
         }
-        create_private_dir_all(&dir)
-            .map_err(LabError::io(format!("create directory {}", dir.display())))?;
+        create_private_dir_all(&dir).map_err(LabError::file("create directory", &dir))?;
         let file = File::options().create(true).append(true).open(&lock);
-        file.map_err(LabError::io(format!("write {}", lock.display())))
+        file.map_err(LabError::file("write", &lock))
     }
 
     /// Locks the lab against a second process. The OS releases the lock when this process exits.
@@ -175,8 +174,7 @@ impl Lab {
                     return Err(LabError::AlreadyRunning(self.datadir().to_owned()));
                 }
                 Err(TryLockError::Error(source)) => {
-                    let action = format!("lock {}", self.lock_file().display());
-                    return Err(LabError::io(action)(source));
+                    return Err(LabError::file("lock", &self.lock_file())(source));
                 }
             }
         }

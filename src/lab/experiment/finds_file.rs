@@ -51,7 +51,7 @@ impl FindsFile {
     pub(super) fn read(path: &Path) -> Result<Self, LabError> {
         // The reader allocates as many bytes as it may read.
         let text = fs::metadata(path).and_then(|file| read_text(path, file.len().min(MAX_BYTES)));
-        let text = text.map_err(LabError::io(format!("read {}", path.display())))?;
+        let text = text.map_err(LabError::file("read", path))?;
         Self::parse(path.display().to_string(), &text)
     }
 

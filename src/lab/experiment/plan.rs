@@ -48,7 +48,7 @@ impl Plan {
     /// first run. Also returns the sweep, which has no results yet.
     pub(super) fn load(request: Request) -> Result<(Self, Sweep), LabError> {
         let source = Source::find(&request.scenario);
-        let source = source.map_err(|error| LabError::invalid(error.to_string()))?;
+        let source = source.map_err(LabError::invalid)?;
         let combinations = count_combinations(&request)?;
         if request.finds.is_some() && request.repeat > 1 {
             return Err(LabError::invalid(

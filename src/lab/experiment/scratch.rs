@@ -12,12 +12,7 @@ pub(super) struct Scratch(pub(super) PathBuf);
 
 impl Scratch {
     pub(super) fn create() -> Result<Self, LabError> {
-        let failed = || {
-            LabError::io(format!(
-                "create a directory in {}",
-                std::env::temp_dir().display()
-            ))
-        };
+        let failed = || LabError::file("create a directory in", &std::env::temp_dir());
         let name =
             getrandom::u64().map_err(|error| failed()(std::io::Error::other(error.to_string())))?;
         let path = std::env::temp_dir().join(format!("quarry-run-{name:016x}"));

@@ -44,7 +44,7 @@ fn play_on_nodes(
     recording: &mut Recording<'_>,
 ) -> Result<Ended, LabError> {
     // The controller cancels its token when it shuts down, which must not end a sweep.
-    let (config, stop) = (scenario.config(), settings.stop.child_token());
+    let (config, stop) = (scenario.config.clone(), settings.stop.child_token());
     let scratch;
     let controller = if let Some(attachment) = &settings.attachment {
         Controller::attach(None, config, attachment.clone(), stop)?

@@ -72,18 +72,13 @@ impl Cluster {
         }
     }
 
-    /// Adds the next node, which the caller starts or attaches. `datadir` maps its number to its
-    /// data directory.
-    pub(super) fn add_node(
-        &self,
-        name: &str,
-        datadir: impl FnOnce(usize) -> Option<DataDir>,
-    ) -> Arc<Node> {
+    /// Adds the next node, which the caller starts or attaches.
+    pub(super) fn add_node(&self, name: &str, datadir: Option<DataDir>) -> Arc<Node> {
         let mut nodes = lock(&self.nodes);
         let number = nodes.len() + 1;
         let (_, address) = keys::derive(number, &self.config.chain);
         self.observer.add_address(address.to_string(), number, true);
-        let node = Node::new(number, name.to_owned(), datadir(number), self.log.clone());
+        let node = Node::new(number, name.to_owned(), datadir, self.log.clone());
         Arc::clone(nodes.push_mut(Arc::new(node)))
     }
 

@@ -1,6 +1,5 @@
 //! Takes the snapshot that `quarry network status` shows, without calling any node.
 
-use quarry_sim::model::event::NodeState;
 use quarry_sim::model::observed::ObservedState;
 use quarry_sim::model::status::{NodeStatus, Status, explorer_url};
 
@@ -19,19 +18,10 @@ pub(super) fn snapshot(
         .zip(observed.nodes)
         .map(|(node, seen)| {
             let (number, client) = (node.number, node.client().ok());
-            let is_up = seen.state == NodeState::Up;
+            let common = NodeStatus::new(number, &seen, &observed.shares);
+            let is_up = common.up;
             NodeStatus {
-                node: number,
-                name: seen.name,
-                up: is_up,
-                state: seen.state,
                 reason: seen.reason,
-                height: seen.height,
-                tip: seen.tip,
-                peers: seen.peers.into_iter().collect(),
-                hash_share: observed.shares.get(number - 1).copied().unwrap_or(0.0),
-                blocks_found: seen.blocks_found,
-                color: seen.color.to_owned(),
                 datadir: node.datadir.as_ref().map(|dir| dir.path().to_owned()),
                 pid: pid(number),
                 rpc: client.as_ref().map(|client| client.rpc.node().rpc),
@@ -41,6 +31,7 @@ pub(super) fn snapshot(
                 clock_offset: client.map(|client| client.clock_offset()),
                 version: seen.version,
                 conditions: if is_up { seen.conditions } else { Vec::new() },
+                ..common
             }
         });
     let interval = cluster

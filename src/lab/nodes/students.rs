@@ -129,8 +129,7 @@ impl StudentNodes {
         // The teacher may cut the node off meanwhile. It then syncs later.
         cluster.wait_until(SETTLE_TIMEOUT, has_synced)?;
         let parsed = Address::parse(&address, cluster.config.chain.address_version);
-        (parsed.map(|address| address.pubkey_hash()))
-            .map_err(|error| LabError::invalid(error.to_string()))
+        (parsed.map(|address| address.pubkey_hash())).map_err(LabError::invalid)
     }
 
     /// Returns the coins that it takes to give `amount` to this many students.

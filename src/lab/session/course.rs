@@ -19,7 +19,7 @@ pub(super) struct Program {
 impl From<Scenario> for Program {
     fn from(scenario: Scenario) -> Self {
         Self {
-            config: scenario.config(),
+            config: scenario.config.clone(),
             scenario: Some(scenario),
         }
     }

@@ -26,10 +26,7 @@ pub struct Materials {
 /// `notes` gets the entries that seem to be misnamed.
 fn toml_files(directory: &Path, notes: &mut Vec<String>) -> Result<Vec<PathBuf>, LabError> {
     let entries = fs::read_dir(directory).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let entries = entries.map_err(LabError::io(format!(
-        "read the directory {}",
-        directory.display()
-    )))?;
+    let entries = entries.map_err(LabError::file("read the directory", directory))?;
     let files = entries.iter().filter_map(|entry| {
         let name = entry.file_name().to_string_lossy().to_lowercase();
         if name.ends_with(".toml.txt") || name == "language" {

@@ -41,10 +41,7 @@ impl Sample {
         });
         let groups = config.groups.iter().map(|group| &group.nodes);
         let named = (1..=count).filter(|node| {
-            let next = (config.groups).partition_point(|group| group.nodes.end() < node);
-            let group = config.groups.get(next);
-            !group.is_some_and(|group| group.nodes.contains(node))
-                && config.nodes[node - 1].name != default_name(*node)
+            config.group_of(*node).is_none() && config.nodes[node - 1].name != default_name(*node)
         });
         let ends = groups.flat_map(|nodes| [*nodes.start(), *nodes.end()]);
         let mut sample = Self {

@@ -19,7 +19,7 @@ use crate::model::details::{Details, Query};
 use crate::model::event::{NodeState, Pace};
 use crate::model::limits::check_action;
 use crate::model::log::Log;
-use crate::model::observed::{ObservedNode, ObservedState};
+use crate::model::observed::ObservedState;
 use crate::model::polling::{complete, yield_now};
 use crate::model::status::{NodeStatus, SimulationStatus, Status};
 use crate::scenario::Scenario;
@@ -142,29 +142,6 @@ fn wait_for<T>(response: &Response<T>) -> Result<T, LabError> {
     response.recv().map_err(|_| LabError::Stopping)?
 }
 
-fn node_status(number: usize, node: &ObservedNode, shares: &[f64]) -> NodeStatus {
-    NodeStatus {
-        node: number,
-        name: node.name.clone(),
-        up: node.state == NodeState::Up,
-        state: node.state,
-        reason: None,
-        height: node.height,
-        tip: node.tip,
-        peers: Vec::from_iter(node.peers.iter().copied()),
-        hash_share: shares.get(number - 1).copied().unwrap_or(0.0),
-        blocks_found: node.blocks_found,
-        color: node.color.to_owned(),
-        datadir: None,
-        pid: None,
-        rpc: None,
-        explorer: None,
-        clock_offset: None,
-        version: None,
-        conditions: Vec::new(),
-    }
-}
-
 impl LiveNetwork for Simulation {
     fn log(&self) -> &Log {
         &self.log
@@ -203,7 +180,7 @@ impl LiveNetwork for Simulation {
                 traffic: observed.traffic,
                 partition: observed.groups.clone(),
                 nodes: Vec::from_iter(
-                    nodes.map(|(number, node)| node_status(number, node, &observed.shares)),
+                    nodes.map(|(number, node)| NodeStatus::new(number, node, &observed.shares)),
                 ),
                 simulation: Some(SimulationStatus {
                     time: self.log.now(),

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::condition::NodeCondition;
 use super::event::{Census, NodeState, Pace};
+use super::observed::ObservedNode;
 
 /// The state of the whole lab.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -123,6 +124,32 @@ pub struct NodeStatus {
     pub conditions: Vec<NodeCondition>,
 }
 
+impl NodeStatus {
+    /// Describes a node without the details that only a real one has.
+    pub fn new(number: usize, node: &ObservedNode, shares: &[f64]) -> Self {
+        Self {
+            node: number,
+            name: node.name.clone(),
+            up: node.state == NodeState::Up,
+            state: node.state,
+            reason: None,
+            height: node.height,
+            tip: node.tip,
+            peers: node.peers.iter().copied().collect(),
+            hash_share: shares.get(number - 1).copied().unwrap_or(0.0),
+            blocks_found: node.blocks_found,
+            color: node.color.to_owned(),
+            datadir: None,
+            pid: None,
+            rpc: None,
+            explorer: None,
+            clock_offset: None,
+            version: None,
+            conditions: Vec::new(),
+        }
+    }
+}
+
 /// The state of a class.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClassStatus {
@@ -230,7 +257,7 @@ pub struct Lessons {
 }
 
 /// One lesson.
-#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
 pub struct LessonEntry {
     /// The name for the `lesson` action.
     pub name: String,

@@ -1,7 +1,6 @@
 //! Topologies: which nodes are linked.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
 
@@ -30,8 +29,9 @@ pub fn edge(a: usize, b: usize) -> Edge {
 }
 
 /// A rule for linking nodes: `mesh`, `ring`, `line`, `star` or `random:DEGREE`.
-#[derive(Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, JsonSchema, strum::Display)]
 #[schemars(with = "String", extend("examples" = ["mesh", "ring", "line", "star", "random:4"]))]
+#[strum(serialize_all = "lowercase")]
 pub enum Topology {
     /// Every node to every other.
     Mesh,
@@ -43,8 +43,10 @@ pub enum Topology {
     Star,
     /// A connected random graph in which every node has this many links. If the degree and the
     /// number of nodes are both odd, one node has one link fewer.
+    #[strum(to_string = "random:{0}")]
     Random(usize),
     /// Exactly these links.
+    #[strum(to_string = "custom")]
     Edges(Vec<Edge>),
 }
 
@@ -319,19 +321,6 @@ impl FromStr for Topology {
 impl<'de> Deserialize<'de> for Topology {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         from_text(TEXT_NEWTYPE, deserializer)
-    }
-}
-
-impl fmt::Display for Topology {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Mesh => f.write_str("mesh"),
-            Self::Ring => f.write_str("ring"),
-            Self::Line => f.write_str("line"),
-            Self::Star => f.write_str("star"),
-            Self::Random(degree) => write!(f, "random:{degree}"),
-            Self::Edges(_) => f.write_str("custom"),
-        }
     }
 }
 

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use quarry_core::util::log;
 
 use super::files::{RUN_FILES, STATE, SWEEP_FILES};
-use super::output::failed;
 use super::plot_files;
 use super::recognition::results_in;
 use crate::error::LabError;
@@ -28,8 +27,8 @@ pub fn run_directory(number: usize, runs: usize) -> String {
 /// The subdirectories of `out` that are named as those of runs, without symlinks.
 pub(super) fn run_directories(out: &Path) -> Result<Vec<String>, LabError> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(out).map_err(failed("list", out))? {
-        let entry = entry.map_err(failed("list", out))?;
+    for entry in fs::read_dir(out).map_err(LabError::file("list", out))? {
+        let entry = entry.map_err(LabError::file("list", out))?;
         let name = entry.file_name().into_string().unwrap_or_default();
         // `file_type` does not follow a symlink.
         if run_number(&name).is_some() && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
@@ -59,8 +58,8 @@ pub fn would_replace(out: &Path, file: &Path) -> bool {
 
 /// Creates a directory and locks it. Several processes can hold a shared lock at once.
 pub(super) fn lock(directory: &Path, is_shared: bool) -> Result<File, LabError> {
-    fs::create_dir_all(directory).map_err(failed("create", directory))?;
-    let lock = File::open(directory).map_err(failed("open", directory))?;
+    fs::create_dir_all(directory).map_err(LabError::file("create", directory))?;
+    let lock = File::open(directory).map_err(LabError::file("open", directory))?;
     let locked = if is_shared {
         lock.try_lock_shared()
     } else {
@@ -114,7 +113,7 @@ impl OutputDirectory {
     /// Sends the new results to a subdirectory, which may exist.
     pub(super) fn stage_in(&mut self, staging: PathBuf) -> Result<(), LabError> {
         if !staging.symlink_metadata().is_ok_and(|found| found.is_dir()) {
-            fs::create_dir(&staging).map_err(failed("create", &staging))?;
+            fs::create_dir(&staging).map_err(LabError::file("create", &staging))?;
         }
         self.staging = Some(staging);
         Ok(())
@@ -134,9 +133,9 @@ impl OutputDirectory {
             )));
         }
         let name = getrandom::u32().map_err(|error| io::Error::other(error.to_string()));
-        let name = name.map_err(failed("create a directory in", out))?;
+        let name = name.map_err(LabError::file("create a directory in", out))?;
         let staging = out.join(format!("unfinished-{name:08x}"));
-        fs::create_dir(&staging).map_err(failed("create", &staging))?;
+        fs::create_dir(&staging).map_err(LabError::file("create", &staging))?;
         directory.staging = Some(staging);
         Ok(directory)
     }
@@ -172,7 +171,7 @@ impl OutputDirectory {
     fn replace_from(&self, staging: &Path) -> Result<(), LabError> {
         // The directory may have changed during the experiment.
         for file in self.earlier_results()? {
-            fs::remove_file(&file).map_err(failed("delete", &file))?;
+            fs::remove_file(&file).map_err(LabError::file("delete", &file))?;
             if let Some(run) = file.parent().filter(|parent| *parent != self.out) {
                 // This fails, as it should, while other files are there.
                 let _ = fs::remove_dir(run);
@@ -182,8 +181,8 @@ impl OutputDirectory {
             let (from, to) = (staging.join(&file), self.out.join(&file));
             if from.exists() {
                 let parent = to.parent().unwrap_or(&self.out);
-                fs::create_dir_all(parent).map_err(failed("create", parent))?;
-                fs::rename(&from, &to).map_err(failed("create", &to))?;
+                fs::create_dir_all(parent).map_err(LabError::file("create", parent))?;
+                fs::rename(&from, &to).map_err(LabError::file("create", &to))?;
             }
         }
         plot_files::move_all(staging, &self.out)?;
@@ -192,7 +191,7 @@ impl OutputDirectory {
             // A sweep that ended early has not created them all.
             let _ = fs::remove_dir(staging.join(directory));
         }
-        fs::remove_dir(staging).map_err(failed("delete", staging))
+        fs::remove_dir(staging).map_err(LabError::file("delete", staging))
     }
 
     fn new_directories(&self) -> impl Iterator<Item = PathBuf> {

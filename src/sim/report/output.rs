@@ -10,10 +10,6 @@ use serde::Serialize;
 use super::files::SUMMARY;
 use crate::error::LabError;
 
-pub(super) fn failed(action: &str, path: &Path) -> impl FnOnce(io::Error) -> LabError + use<> {
-    LabError::io(format!("{action} {}", path.display()))
-}
-
 /// A file with the number of bytes that were written to it.
 struct Counted(File, u64);
 
@@ -39,7 +35,7 @@ impl Output {
     /// Fails if anything has this name, even a symlink.
     pub(super) fn create(directory: &Path, name: &str) -> Result<Self, LabError> {
         let path = directory.join(name);
-        let file = File::create_new(&path).map_err(failed("create", &path))?;
+        let file = File::create_new(&path).map_err(LabError::file("create", &path))?;
         let file = BufWriter::new(Counted(file, 0));
         Ok(Self { path, file })
     }
@@ -57,7 +53,7 @@ impl Output {
     }
 
     pub(super) fn line(&mut self, line: impl Display) -> Result<(), LabError> {
-        writeln!(self.file, "{line}").map_err(|error| failed("write", &self.path)(error))
+        writeln!(self.file, "{line}").map_err(|error| LabError::file("write", &self.path)(error))
     }
 
     /// The size of the file, without what is still buffered.
@@ -66,7 +62,9 @@ impl Output {
     }
 
     pub(super) fn flush(&mut self) -> Result<(), LabError> {
-        self.file.flush().map_err(failed("write", &self.path))
+        self.file
+            .flush()
+            .map_err(LabError::file("write", &self.path))
     }
 }
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use itertools::Itertools;
 use siphasher::sip::SipHasher13;
 
-use super::output::{self, failed};
+use super::output;
 use super::plot::Plot;
 use crate::error::LabError;
 
@@ -89,7 +89,7 @@ pub(super) fn move_all(from: &Path, to: &Path) -> Result<(), LabError> {
     for (name, svg) in read_all(from) {
         save(to, name.trim_end_matches(".svg"), &svg)?;
         let path = from.join(name);
-        fs::remove_file(&path).map_err(failed("delete", &path))?;
+        fs::remove_file(&path).map_err(LabError::file("delete", &path))?;
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use super::files::{
     ARRIVAL_COLUMNS, ARRIVALS, BLOCK_COLUMNS, BLOCKS, EVENTS, REORG_COLUMNS, REORGS, REPLAY,
     REPORT, TIP_COLUMNS, TIPS, TRAFFIC, TRAFFIC_COLUMNS, TRIAL_COLUMNS, TRIALS,
 };
-use super::output::{Output, failed, write, write_summary};
+use super::output::{Output, write, write_summary};
 use super::record_level::RecordLevel;
 use super::run::Run;
 use super::summary::RunSummary;
@@ -48,7 +48,7 @@ fn line(output: &mut Option<Output>, line: Arguments<'_>) -> Result<(), LabError
 
 impl RunFiles {
     pub fn create(directory: &Path, level: RecordLevel) -> Result<Self, LabError> {
-        fs::create_dir_all(directory).map_err(failed("create", directory))?;
+        fs::create_dir_all(directory).map_err(LabError::file("create", directory))?;
         let csv = |least, name, header| {
             let output = (level >= least).then(|| Output::csv(directory, name, header));
             output.transpose()

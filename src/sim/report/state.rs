@@ -14,7 +14,6 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::files::{RUN_FILES, STATE, SWEEP_FILES};
-use super::output::failed;
 use super::plot_files;
 use super::run::Results;
 use crate::error::LabError;
@@ -144,7 +143,7 @@ fn keep_changed_files(directory: &Path) -> Result<(), LabError> {
         let free = names
             .find(|name| !exists(name))
             .expect("no directory has so many files");
-        fs::rename(&path, free).map_err(failed("rename", &path))?;
+        fs::rename(&path, free).map_err(LabError::file("rename", &path))?;
     }
     Ok(())
 }
@@ -200,7 +199,7 @@ impl Marker {
         let was_killed = path.symlink_metadata().is_ok_and(|found| found.is_file());
         if !was_killed {
             keep_changed_files(directory)?;
-            File::create_new(&path).map_err(failed("create", &path))?;
+            File::create_new(&path).map_err(LabError::file("create", &path))?;
         }
         let named = [STATE]
             .iter()
@@ -209,7 +208,7 @@ impl Marker {
         for path in named.chain(plot_files::all_in(directory, was_killed)) {
             match fs::remove_file(&path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                removed => removed.map_err(failed("delete", &path))?,
+                removed => removed.map_err(LabError::file("delete", &path))?,
             }
         }
         Ok(())
@@ -222,8 +221,8 @@ impl Marker {
         state.sizes = self.files().iter().filter_map(entry).collect();
         let (marker, path) = (self.path(directory), directory.join(STATE));
         let text = serde_json::to_string(&state).expect("a state has only text keys") + "\n";
-        fs::write(&marker, text).map_err(failed("write", &marker))?;
-        fs::rename(&marker, &path).map_err(failed("create", &path))
+        fs::write(&marker, text).map_err(LabError::file("write", &marker))?;
+        fs::rename(&marker, &path).map_err(LabError::file("create", &path))
     }
 }
 

@@ -5,7 +5,7 @@ use quarry_core::consensus::{ChainSpec, Retarget};
 use super::attacker::Role;
 use super::condition::{Condition, Metric};
 use super::error::ScenarioError;
-use super::file::{self, GivenProgram, Inputs};
+use super::file::{GivenProgram, Inputs};
 use super::roster::Roster;
 use super::source::Source;
 use super::strategy::Kind;
@@ -61,33 +61,6 @@ impl Scenario {
         Self::for_repeat(source, overrides, programs, backend, 0)
     }
 
-    /// Loads a scenario as if its seed were higher by `repeat`.
-    pub fn for_repeat(
-        source: &Source,
-        overrides: &[(String, String)],
-        programs: &[GivenProgram],
-        backend: BackendKind,
-        repeat: u64,
-    ) -> Result<Self, ScenarioError> {
-        let contents = file::read(source, overrides, programs, backend, repeat)?;
-        let title = contents.title.filter(|title| !title.trim().is_empty());
-        Ok(Self {
-            source: source.clone(),
-            title: title.unwrap_or_else(|| source.name.clone()),
-            description: contents.description.unwrap_or_default(),
-            parameters: contents.parameters,
-            config: contents.config,
-            attackers: contents.attackers,
-            steps: contents.timeline.steps,
-            end: contents.timeline.end,
-            assertions: contents.timeline.assertions,
-            given_finds: None,
-            has_random_network: contents.has_random_network,
-            default_topology: contents.default_topology,
-            inputs: contents.inputs,
-        })
-    }
-
     /// The parameters as `KEY=VALUE`, the form that `--set` takes.
     pub fn parameter_list(&self) -> Vec<String> {
         let pair = |(key, value): (_, &serde_json::Value)| match value.as_str() {
@@ -104,11 +77,6 @@ impl Scenario {
 
     pub(crate) fn roster(&self) -> Roster {
         Roster::new(&self.attacker_nodes(), &self.config.groups)
-    }
-
-    /// The lab that the scenario needs.
-    pub fn config(&self) -> LabConfig {
-        self.config.clone()
     }
 
     /// Moves the scenario to the chain of attached nodes, or explains why it cannot run on them.

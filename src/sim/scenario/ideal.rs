@@ -38,7 +38,7 @@ impl IdealSelfish {
 }
 
 /// The trials of the race attack.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct IdealRace {
     confirmations: u32,
     give_up: u32,
@@ -50,14 +50,11 @@ pub(crate) struct IdealRace {
 }
 
 impl IdealRace {
-    pub(super) const fn new(confirmations: u32, give_up: u32) -> Self {
+    pub(super) fn new(confirmations: u32, give_up: u32) -> Self {
         Self {
             confirmations,
             give_up,
-            own: 0,
-            honest: 0,
-            trials: 0,
-            won: 0,
+            ..Self::default()
         }
     }
 

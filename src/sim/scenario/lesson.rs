@@ -34,6 +34,7 @@ struct Shown<'a> {
 }
 
 /// The captions of a scenario that is played for an audience.
+#[derive(Default)]
 pub(super) struct Lesson<'a> {
     /// The number of the current caption, from 1.
     step: usize,
@@ -50,12 +51,9 @@ pub(super) struct Lesson<'a> {
 impl<'a> Lesson<'a> {
     pub(super) fn new(steps: usize, now: f64) -> Self {
         Self {
-            step: 0,
             steps,
-            shown: None,
-            resolution: None,
-            logged: None,
             since: now,
+            ..Self::default()
         }
     }
 

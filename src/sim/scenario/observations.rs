@@ -114,7 +114,7 @@ pub(super) enum Receipt {
 /// Changes whenever a record arrives, a block is found or the best tip changes.
 pub(super) type Revision = (usize, usize, Option<BlockId>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Observations {
     pub(crate) tree: Tree,
     pub blocks: Window<Block>,
@@ -169,40 +169,15 @@ pub struct Observations {
 impl Observations {
     pub(crate) fn new(roster: Roster) -> Self {
         Self {
-            tree: Tree::default(),
-            blocks: Window::default(),
-            reported: Reported::default(),
-            seed: 0,
-            records: 0,
-            finds: Vec::new(),
             settled: Tally::new(roster.clone()),
-            found: 0,
-            largest: None,
-            nodes: Vec::new(),
             tips: Tips::new(roster.clone()),
-            reorgs: Reorgs::default(),
-            network: ObservedState::default(),
             roster,
-            first_work: None,
-            reorg_depths: BTreeMap::new(),
-            unpublished: None,
-            started: None,
-            timed_end: None,
-            base_height: 0,
-            payments: HashMap::new(),
-            transfers: HashMap::new(),
-            rejections: 0,
-            included: HashMap::new(),
-            labels: HashMap::new(),
-            arrival_delays: Histogram::default(),
-            switch_delays: Moments::default(),
-            trials: 0,
-            trials_won: 0,
+            ..Self::default()
         }
     }
 
     /// Also counts how the trials of a race would have ended without delays.
-    pub(super) const fn follow_race(&mut self, confirmations: u32, give_up: u32) {
+    pub(super) fn follow_race(&mut self, confirmations: u32, give_up: u32) {
         self.settled.ideal_race = Some(IdealRace::new(confirmations, give_up));
     }
 

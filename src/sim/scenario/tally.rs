@@ -66,7 +66,7 @@ impl Growth {
     }
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Tally {
     roster: Roster,
     /// The fraction of the finds that are stale.
@@ -96,20 +96,7 @@ impl Tally {
     pub(super) fn new(roster: Roster) -> Self {
         Self {
             roster,
-            earnings: Earnings::default(),
-            stale_rate: Sample::proportion(0, 0),
-            revenue: Sample::proportion(0, 0),
-            by_miner: Vec::new(),
-            intervals: Moments::default(),
-            interval_distribution: Histogram::default(),
-            last_time: 0.0,
-            contests: Contests::default(),
-            reorg_events: ReorgEvents::default(),
-            ideal_selfish: IdealSelfish::default(),
-            ideal_race: None,
-            growth: Growth::default(),
-            excerpt: Excerpt::default(),
-            checksum: 0,
+            ..Self::default()
         }
     }
 

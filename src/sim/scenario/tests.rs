@@ -40,7 +40,7 @@ fn shares(scenario: &Scenario) -> Vec<f64> {
 fn built_in_scenarios_have_valid_plans() {
     for (name, _) in BUILT_IN {
         let scenario = Scenario::load(name, &[], &[], BackendKind::Simulator).unwrap();
-        DesiredState::initial(&scenario.config()).unwrap();
+        DesiredState::initial(&scenario.config).unwrap();
         assert!(!scenario.description.is_empty(), "{name}");
     }
 }

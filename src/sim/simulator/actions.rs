@@ -68,7 +68,7 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
             Ok(Outcome::traffic(*rate))
         }
         Action::Mine { node, count } => mine(world, running(world, node)?, count.get()),
-        Action::Fund { node } => mine(world, running(world, node)?, maturity(world)),
+        Action::Fund { node } => mine(world, running(world, node)?, world.spec.wallet_maturity()),
         Action::Pay(payment) => pay(world, payment),
         Action::Add {} => add(world),
         Action::Start { node } => {
@@ -215,11 +215,6 @@ fn add(world: &mut World) -> Result<Outcome, LabError> {
     })
 }
 
-/// The number of blocks after which a real node could spend the reward of the first.
-fn maturity(world: &World) -> u32 {
-    world.spec.wallet_maturity()
-}
-
 fn mine(world: &mut World, node: usize, count: u32) -> Result<Outcome, LabError> {
     if count > MAX_MINED {
         return Err(LabError::invalid(format!(
@@ -274,8 +269,8 @@ fn fund_payment(world: &mut World, node: usize, amount: Amount) -> Result<(), La
     } else if had.saturating_add(reward.units()) < amount.units() {
         return Err(LabError::too_poor(number, coins(had), amount));
     }
-    mine(world, node, maturity(world))?;
-    let blocks = format::count(maturity(world), "block");
+    mine(world, node, world.spec.wallet_maturity())?;
+    let blocks = format::count(world.spec.wallet_maturity(), "block");
     let text = format!("node {number} had too few coins for a payment, and mined {blocks}");
     let level = Level::Info;
     world.network.output.record(Event::Note { level, text });

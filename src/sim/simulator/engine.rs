@@ -224,8 +224,7 @@ impl Backend for Simulator {
             Operation::Settle => Goal::Quiet,
         };
         if matches!(goal, Goal::CaughtUp | Goal::Quiet) {
-            self.world.resume_nodes();
-            self.world.network.begin_catch_up();
+            self.begin_catch_up();
         }
         self.goal = Some(goal);
     }

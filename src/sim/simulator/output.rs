@@ -13,6 +13,7 @@ use crate::model::event::{Event, Record};
 use crate::model::window::BlockId;
 
 /// The clock of a simulation, and what it has to report.
+#[derive(Default)]
 pub(super) struct Output {
     now: Micros,
     /// The same time in seconds.
@@ -30,16 +31,11 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) const fn new(seed: u64, writes_records: bool) -> Self {
+    pub(super) fn new(seed: u64, writes_records: bool) -> Self {
         Self {
-            now: 0,
-            seconds: 0.0,
-            updates: VecDeque::new(),
-            records: VecDeque::new(),
             seed,
             writes_records,
-            hashes: Vec::new(),
-            txids: Vec::new(),
+            ..Self::default()
         }
     }
 

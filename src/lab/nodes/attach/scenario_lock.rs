@@ -33,7 +33,7 @@ pub struct ScenarioLock {
 impl ScenarioLock {
     pub fn acquire(lab: &Lab) -> Result<Self, LabError> {
         let path = path(lab);
-        let failed = || LabError::io(format!("lock {}", path.display()));
+        let failed = || LabError::file("lock", &path);
         lab.claim()?;
         let is_mark = |bytes: Vec<u8>| {
             let digits = bytes.trim_ascii_end();
@@ -76,7 +76,7 @@ impl AttachedLabLocks {
     pub(crate) fn new(lab: &Lab) -> Result<Self, LabError> {
         let (lab_lock, path) = (lab.lock()?, path(lab));
         let created = File::options().create(true).append(true).open(&path);
-        created.map_err(LabError::io(format!("write {}", path.display())))?;
+        created.map_err(LabError::file("write", &path))?;
         Ok(Self {
             path,
             mark: Mutex::default(),
@@ -86,7 +86,7 @@ impl AttachedLabLocks {
 
     /// Keeps scenarios out until the result is dropped. Fails if one has the nodes.
     pub(crate) fn exclude_scenarios(&self) -> Result<File, LabError> {
-        let failed = || LabError::io(format!("lock {}", self.path.display()));
+        let failed = || LabError::file("lock", &self.path);
         let file = File::open(&self.path).map_err(failed())?;
         match file.try_lock_shared() {
             Ok(()) => Ok(file),

@@ -86,7 +86,7 @@ impl AttachSupervisor {
         running: &Arc<RunningNode>,
     ) -> Result<Arc<Follower>, LabError> {
         let mut followers = lock(&self.followers);
-        let follower = Arc::new(Follower::new(cluster.add_node(name, |_| None)));
+        let follower = Arc::new(Follower::new(cluster.add_node(name, None)));
         followers.push(Arc::clone(&follower));
         cluster.check_running()?;
         follower.start(Arc::clone(running), &cluster.observer)?;

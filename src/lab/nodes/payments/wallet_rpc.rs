@@ -82,7 +82,7 @@ pub(super) fn sign(
         let parsed = Address::parse(address, spec.address_version);
         parsed
             .map(|address| address.pubkey_hash())
-            .map_err(|error| LabError::invalid(error.to_string()))
+            .map_err(LabError::invalid)
     };
     let tx = funding.transaction([hash(from)?, hash(to)?], amount);
     // The coins of a double spend may be spent in the sender's chain, so they are described.

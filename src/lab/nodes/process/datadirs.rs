@@ -34,8 +34,7 @@ pub(super) fn erase_nodes(
         )));
     }
     nodes.iter().try_for_each(|node| {
-        let action = format!("delete the data in {}", node.path().display());
-        erase_node(node, &is_selected).map_err(LabError::io(action))
+        erase_node(node, &is_selected).map_err(LabError::file("delete the data in", node.path()))
     })
 }
 
@@ -93,6 +92,5 @@ pub(super) fn is_added(chain: &NetworkDir) -> bool {
 pub(super) fn mark_added(chain: &NetworkDir) -> Result<(), LabError> {
     let path = chain.path().join(ADDED);
     let file = File::options().create(true).append(true).open(&path);
-    file.map(drop)
-        .map_err(LabError::io(format!("write {}", path.display())))
+    file.map(drop).map_err(LabError::file("write", &path))
 }

@@ -222,18 +222,13 @@ impl Launcher {
             Owner::Student(id) => (true, format!("student-{id}")),
         };
         datadirs::check_node(&datadir)?;
-        let action = format!("create directory {}", datadir.path().display());
-        datadir
-            .network(&self.spec)
-            .create()
-            .map_err(LabError::io(action))?;
+        let created = datadir.network(&self.spec).create();
+        created.map_err(LabError::file("create directory", datadir.path()))?;
         // With the spec stored there, commands for this data directory need no --chain.
-        let action = format!("write {}", datadir.spec_file().display());
-        datadir
-            .write_spec(&self.spec)
-            .map_err(LabError::io(action))?;
+        let written = datadir.write_spec(&self.spec);
+        written.map_err(LabError::file("write", &datadir.spec_file()))?;
         let path = datadir.lab_log_file();
-        let log = File::create(&path).map_err(LabError::io(format!("write {}", path.display())))?;
+        let log = File::create(&path).map_err(LabError::file("write", &path))?;
         let mut command = own_program().map_err(LabError::io("find the quarry executable"))?;
         for (name, _) in env::vars_os() {
             if name.as_encoded_bytes().starts_with(b"QUARRY_") {

@@ -93,7 +93,7 @@ impl ProcessSupervisor {
         let mut processes = lock(&self.processes);
         let own = (processes.iter()).filter(|process| matches!(process.owner, Owner::Lab(_)));
         let owner = student.map_or_else(|| Owner::Lab(own.count() + 1), Owner::Student);
-        let node = cluster.add_node(name, |_| Some(self.launcher.datadir(owner)));
+        let node = cluster.add_node(name, Some(self.launcher.datadir(owner)));
         let process = processes.push_mut(Arc::new(NodeProcess::new(node, owner)));
         cluster.check_running()?;
         process.start(&self.launcher, &cluster.observer)?;

@@ -73,13 +73,13 @@ pub struct Inspector<'a> {
 }
 
 fn decode<T: Decode>(hex: &str) -> Result<T, LabError> {
-    let bytes = hex::decode(hex).map_err(|error| LabError::invalid(error.to_string()))?;
-    T::from_bytes(&bytes).map_err(|error| LabError::invalid(error.to_string()))
+    let bytes = hex::decode(hex).map_err(LabError::invalid)?;
+    T::from_bytes(&bytes).map_err(LabError::invalid)
 }
 
 fn target(block: &Block) -> Result<Target, LabError> {
     let target = block.header.bits.to_target();
-    target.map_err(|error| LabError::invalid(error.to_string()))
+    target.map_err(LabError::invalid)
 }
 
 fn not_p2pkh() -> LabError {

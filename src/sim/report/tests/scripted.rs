@@ -59,7 +59,7 @@ impl Script {
             traffic: TrafficPeriods::default(),
             heights: HashMap::new(),
         };
-        for (node, config) in (1..).zip(script.scenario.config().nodes) {
+        for (node, config) in (1..).zip(script.scenario.config.nodes.clone()) {
             let (name, color, state) = (config.name, "#3b82f6", NodeState::Up);
             script.push(
                 0.0,

@@ -40,5 +40,4 @@ mod values;
 pub use effects::Effect;
 pub(super) use inputs::Inputs;
 pub use numbers::Numbers;
-pub(super) use reader::read;
 pub use strategies::GivenProgram;

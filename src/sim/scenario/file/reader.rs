@@ -1,8 +1,8 @@
-//! Turns the text of a scenario into its validated contents, or into an error with a position.
+//! Turns the text of a file into a validated scenario, or into an error with a position.
 
 use std::sync::LazyLock;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::cursor::{Cursor, Parsed, Problem};
 use super::deserializer::deserialize;
@@ -13,55 +13,46 @@ use super::strategies::{GivenProgram, PROGRAM_OFFSET};
 use super::tables::{File, keys_of};
 use super::values::Whole;
 use super::{document, dry_run, links, network};
-use crate::model::config::{BackendKind, LabConfig};
+use crate::model::config::BackendKind;
 use crate::model::topology::Topology;
-use crate::scenario::attacker::Role;
+use crate::scenario::definition::Scenario;
 use crate::scenario::error::ScenarioError;
 use crate::scenario::source::Source;
-use crate::scenario::timeline::Timeline;
 
 static FILE_KEYS: LazyLock<Vec<String>> = LazyLock::new(keys_of::<File>);
 
-/// What a valid file says.
-pub(in crate::scenario) struct Contents {
-    pub(crate) title: Option<String>,
-    pub(crate) description: Option<String>,
-    pub(crate) parameters: Map<String, Value>,
-    pub(crate) config: LabConfig,
-    pub(crate) attackers: Vec<Role>,
-    pub(crate) timeline: Timeline,
-    pub(crate) has_random_network: bool,
-    pub(crate) default_topology: Option<Topology>,
-    pub(crate) inputs: Inputs,
-}
-
-/// Reads a scenario. `overrides` holds the keys and values of `--set`, and `repeat` is added to the seed.
-pub(in crate::scenario) fn read(
-    source: &Source,
-    overrides: &[(String, String)],
-    programs: &[GivenProgram],
-    backend: BackendKind,
-    repeat: u64,
-) -> Result<Contents, ScenarioError> {
-    let text = &*source.text;
-    let overrides: Vec<_> = (overrides.iter().zip(text.len() + 1..))
-        .map(|((key, value), offset)| Override::new(key, value, offset))
-        .collect();
-    parse(source, &overrides, programs, backend, repeat).map_err(|Problem { offset, message }| {
-        if offset == PROGRAM_OFFSET {
-            return ScenarioError::Program(message);
-        }
-        if let Some(setting) = Override::at(&overrides, offset) {
-            return ScenarioError::Setting { setting, message };
-        }
-        let before = &text[..text.floor_char_boundary(offset)];
-        ScenarioError::Invalid {
-            file: source.name.clone(),
-            line: before.matches('\n').count() + 1,
-            column: before.chars().rev().take_while(|c| *c != '\n').count() + 1,
-            message,
-        }
-    })
+impl Scenario {
+    /// Loads a scenario as if its seed were higher by `repeat`. `overrides` holds the keys and
+    /// values of `--set`.
+    pub fn for_repeat(
+        source: &Source,
+        overrides: &[(String, String)],
+        programs: &[GivenProgram],
+        backend: BackendKind,
+        repeat: u64,
+    ) -> Result<Self, ScenarioError> {
+        let text = &*source.text;
+        let overrides: Vec<_> = (overrides.iter().zip(text.len() + 1..))
+            .map(|((key, value), offset)| Override::new(key, value, offset))
+            .collect();
+        parse(source, &overrides, programs, backend, repeat).map_err(
+            |Problem { offset, message }| {
+                if offset == PROGRAM_OFFSET {
+                    return ScenarioError::Program(message);
+                }
+                if let Some(setting) = Override::at(&overrides, offset) {
+                    return ScenarioError::Setting { setting, message };
+                }
+                let before = &text[..text.floor_char_boundary(offset)];
+                ScenarioError::Invalid {
+                    file: source.name.clone(),
+                    line: before.matches('\n').count() + 1,
+                    column: before.chars().rev().take_while(|c| *c != '\n').count() + 1,
+                    message,
+                }
+            },
+        )
+    }
 }
 
 fn parse(
@@ -70,7 +61,7 @@ fn parse(
     programs: &[GivenProgram],
     backend: BackendKind,
     repeat: u64,
-) -> Parsed<Contents> {
+) -> Parsed<Scenario> {
     let mut tree = document::parse(&source.text)?;
     // A mistyped `[parameters]` is reported as such, and not as a parameter that is missing.
     Cursor::root(&tree).check_keys(&FILE_KEYS)?;
@@ -121,16 +112,21 @@ fn parse(
     {
         *nodes = config.nodes.len().into();
     }
-    Ok(Contents {
+    let title = file.title.filter(|title| !title.trim().is_empty());
+    Ok(Scenario {
+        source: source.clone(),
         has_random_network: is_random && !inputs.keeps_random_network,
         default_topology: (file.network.topology.is_none() && file.network.links.is_none())
             .then(|| Topology::default_for(linked)),
         inputs,
-        title: file.title,
-        description: file.description,
+        title: title.unwrap_or_else(|| source.name.clone()),
+        description: file.description.unwrap_or_default(),
         parameters,
         config,
         attackers,
-        timeline,
+        steps: timeline.steps,
+        end: timeline.end,
+        assertions: timeline.assertions,
+        given_finds: None,
     })
 }

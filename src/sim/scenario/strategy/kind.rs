@@ -7,7 +7,8 @@ use super::moves::{Choice, Situation};
 use super::rules::{self, Rule};
 use super::selfish;
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Kind {
     /// Tries again and again to reverse `confirmations` blocks, and abandons an attempt when it is
     /// `give_up` blocks behind.
@@ -33,17 +34,8 @@ pub enum Kind {
 
 impl Kind {
     /// Its name in a scenario file.
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::Race { .. } => "race",
-            Self::Selfish => "selfish",
-            Self::LeadStubborn => "lead-stubborn",
-            Self::EqualForkStubborn => "equal-fork-stubborn",
-            Self::TrailStubborn { .. } => "trail-stubborn",
-            Self::Optimal { .. } => "optimal",
-            Self::Rules(_) => "rules",
-            Self::External(_) => "external",
-        }
+    pub fn name(&self) -> &'static str {
+        self.into()
     }
 
     /// The command of an external strategy.
