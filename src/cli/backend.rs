@@ -9,7 +9,7 @@ use quarry_core::primitives::{Block, BlockHash, Decode};
 use quarry_node::node::{NetworkDir, Occupant, OfflineChain, OfflineWallets, OpenError};
 use quarry_node::rpc::results::GetBlockchainInfo;
 use quarry_node::rpc::{Client, ClientError};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
@@ -244,11 +244,6 @@ pub(crate) fn find_node(context: &Context, advice: &str) -> CliResult<Client> {
              run this command there"
         ))
     })
-}
-
-/// Calls an RPC method of the running node.
-pub(crate) fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
-    client.call(method, params).or_fail()
 }
 
 /// Converts an RPC client error and omits the numeric error code from the message.

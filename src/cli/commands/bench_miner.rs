@@ -51,10 +51,7 @@ fn scaling(speed: &KernelSpeed, threads: usize) -> f64 {
 
 fn table(speeds: &[KernelSpeed], threads: usize, chosen: Kernel) -> String {
     let baseline = speeds.first().map_or(f64::NAN, |sha2| sha2.one_thread);
-    let all = match threads {
-        1 => "1 thread".to_owned(),
-        many => format!("{many} threads"),
-    };
+    let all = format::count(threads, "thread");
     let mut lines = vec![format!(
         "kernel      1 thread       × sha2   {all:<13}  scaling"
     )];

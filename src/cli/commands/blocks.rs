@@ -72,18 +72,18 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     while let Some(block) = next {
         import
             .import_block(block, offset)
-            .map_err(|error| import.explain(error, &shown.to_string()))?;
+            .map_err(|error| import.explain(error))?;
         bar.set_position(reader.offset());
         bar.set_message(format!("{} blocks", import.count.new + import.count.known));
         offset = reader.offset();
         next = reader
             .next_prepared(spec)
-            .map_err(|error| import.explain(CliError::failure(error), &shown.to_string()))?;
+            .map_err(|error| import.explain(CliError::failure(error)))?;
     }
     while !import.in_flight.is_empty() {
         import
             .await_oldest()
-            .map_err(|error| import.explain(error, &shown.to_string()))?;
+            .map_err(|error| import.explain(error))?;
     }
     bar.finish_and_clear();
     let orphans: usize = import.out_of_order.values().map(Vec::len).sum();
@@ -269,13 +269,13 @@ impl Import<'_> {
 
     /// Waits for the blocks in flight and adds the block counts to `error`. Nothing is rolled back,
     /// because every imported block is valid regardless of the rest of the file.
-    fn explain(&mut self, error: CliError, file: &str) -> CliError {
+    fn explain(&mut self, error: CliError) -> CliError {
         while let Some(sent) = self.in_flight.pop_front() {
             if let Ok(outcome) = sent.response.wait() {
                 self.count.add(outcome);
             }
         }
-        let Count { new, known } = self.count;
+        let (file, Count { new, known }) = (self.file.display(), self.count);
         error.map_message(|reason| {
             format!(
                 "cannot import {file}: {reason} ({new} new and {known} known blocks were processed)"

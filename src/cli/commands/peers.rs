@@ -7,7 +7,7 @@ use quarry_node::rpc::results::{AddedNodeEntry, BanEntry, ConnectionType, PeerEn
 use serde_json::{Value, json};
 
 use crate::cli::args::PeersCommand;
-use crate::cli::backend::{self, running_node};
+use crate::cli::backend::running_node;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 
@@ -67,7 +67,7 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
 /// Calls an RPC method. Strips the "Error: " prefix that some of Bitcoin Core's messages have,
 /// because the CLI adds its own.
 fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
-    backend::call(client, method, params).map_err(|error| {
+    client.call(method, params).or_fail().map_err(|error| {
         error.map_message(|text| match text.strip_prefix("Error: ") {
             Some(bare) => bare.to_owned(),
             None => text,

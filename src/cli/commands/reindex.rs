@@ -1,5 +1,6 @@
 //! The `reindex` command.
 
+use itertools::Itertools;
 use quarry_core::util::format;
 use quarry_node::node::{self, RebuildError, Rebuilt, shell_word};
 use serde_json::json;
@@ -41,13 +42,7 @@ fn show(context: &Context, rebuilt: &Rebuilt) -> CliResult {
         let said = "Completed an interrupted reindex. The rebuilt database is now in use.";
         return context.out.show(
             || json!({ "reindexed": null, "kept": rebuilt.kept }),
-            || {
-                [said]
-                    .into_iter()
-                    .chain(kept.as_deref())
-                    .collect::<Vec<_>>()
-                    .join("\n")
-            },
+            || [said].into_iter().chain(kept.as_deref()).join("\n"),
         );
     };
     let json = || {

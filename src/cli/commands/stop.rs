@@ -7,9 +7,9 @@ use quarry_core::os::process::is_running;
 use quarry_node::rpc::NodeFile;
 use serde_json::json;
 
-use crate::cli::backend::{call, find_node};
+use crate::cli::backend::find_node;
 use crate::cli::context::Context;
-use crate::cli::error::{CliError, CliResult};
+use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::occupant::note_hint;
 use crate::cli::term::progress;
 
@@ -54,7 +54,7 @@ pub(super) fn down(context: &Context) -> CliResult {
 fn stop_node(context: &Context) -> CliResult<u32> {
     let client = find_node(context, "")?;
     let (pid, holder) = (client.node().pid, context.network().lock_holder_pid());
-    call(&client, "stop", json!([]))?;
+    client.call("stop", json!([])).or_fail()?;
     wait_for_exit(context, pid, holder).map(|()| pid)
 }
 

@@ -51,25 +51,17 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
     };
     let consistent =
         audit.is_consistent() && revalidation.as_ref().is_none_or(|it| it.is_consistent());
-    let columns: Vec<_> = audit
-        .columns
-        .iter()
-        .map(|column| {
-            (
-                column.column,
-                column.is_consistent(),
-                column.stored.entries(),
-                column.recomputed.entries(),
-            )
-        })
-        .collect();
     let json = || {
-        let columns: serde_json::Map<_, _> = columns
+        let columns: serde_json::Map<_, _> = audit
+            .columns
             .iter()
-            .map(|(name, consistent, stored, recomputed)| {
-                let account =
-                    json!({ "sound": consistent, "stored": stored, "recomputed": recomputed });
-                ((*name).to_owned(), account)
+            .map(|it| {
+                let account = json!({
+                    "sound": it.is_consistent(),
+                    "stored": it.stored.entries(),
+                    "recomputed": it.recomputed.entries(),
+                });
+                (it.column.to_owned(), account)
             })
             .collect();
         let full = revalidation.as_ref().map(|it| {
@@ -99,66 +91,65 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
             "full": full,
         })
     };
-    let text =
-        || {
-            let account = |name: &str, it: &CoinStats| {
-                let total = Amount::from_units(it.total)
-                    .map_or_else(|_| format!("{} satoshis", it.total), |it| it.to_string());
-                format!(
-                    "{name:<11} {} UTXOs, total value {total}, digest {}",
-                    it.coins,
-                    it.accumulator.to_hex()
-                )
-            };
-            let summary = if consistent {
-                "The database is consistent"
-            } else {
-                "THE DATABASE IS CORRUPT"
-            };
-            let mut lines = vec![
-                format!(
-                    "{summary} at height {}, block {}",
-                    audit.recorded.height, audit.recorded.tip
-                ),
-                account("recorded", &audit.recorded),
-                account("stored", &audit.stored),
-                account("recomputed", &audit.recomputed),
-            ];
-            lines.extend(
-            columns
-                .iter()
-                .map(|(name, consistent, stored, recomputed)| if *consistent {
-format!("{name:<15} {stored} entries, ok")
-} else {
-format!(
-                        "{name:<15} MISMATCH: {stored} entries stored, {recomputed} expected \
-                         from the blocks; their contents differ"
-                    )
-}),
-        );
-            lines.extend(format_list(&audit.faults, audit.fault_count));
-            if let Some(full) = &revalidation {
-                lines.push(if full.is_consistent() {
-                    format!(
-                        "All blocks up to height {} are valid",
-                        full.validated.height
-                    )
-                } else {
-                    format!(
-                        "VALID UP TO HEIGHT {} ONLY: {} blocks are invalid, {} are missing or \
-                     descend from a missing block, {} entries differ",
-                        full.validated.height, full.invalid, full.missing, full.difference_count
-                    )
-                });
-                let rows: Vec<_> = full
-                    .differences
-                    .iter()
-                    .map(|row| format!("{}/{} {}", row.column, row.key, row.what))
-                    .collect();
-                lines.extend(format_list(&rows, full.difference_count));
-            }
-            lines.join("\n")
+    let text = || {
+        let account = |name: &str, it: &CoinStats| {
+            let total = Amount::from_units(it.total)
+                .map_or_else(|_| format!("{} satoshis", it.total), |it| it.to_string());
+            format!(
+                "{name:<11} {} UTXOs, total value {total}, digest {}",
+                it.coins,
+                it.accumulator.to_hex()
+            )
         };
+        let summary = if consistent {
+            "The database is consistent"
+        } else {
+            "THE DATABASE IS CORRUPT"
+        };
+        let mut lines = vec![
+            format!(
+                "{summary} at height {}, block {}",
+                audit.recorded.height, audit.recorded.tip
+            ),
+            account("recorded", &audit.recorded),
+            account("stored", &audit.stored),
+            account("recomputed", &audit.recomputed),
+        ];
+        lines.extend(audit.columns.iter().map(|it| {
+            let (name, stored, recomputed) =
+                (it.column, it.stored.entries(), it.recomputed.entries());
+            if it.is_consistent() {
+                format!("{name:<15} {stored} entries, ok")
+            } else {
+                format!(
+                    "{name:<15} MISMATCH: {stored} entries stored, {recomputed} expected \
+                     from the blocks; their contents differ"
+                )
+            }
+        }));
+        lines.extend(format_list(&audit.faults, audit.fault_count));
+        if let Some(full) = &revalidation {
+            lines.push(if full.is_consistent() {
+                format!(
+                    "All blocks up to height {} are valid",
+                    full.validated.height
+                )
+            } else {
+                format!(
+                    "VALID UP TO HEIGHT {} ONLY: {} blocks are invalid, {} are missing or \
+                     descend from a missing block, {} entries differ",
+                    full.validated.height, full.invalid, full.missing, full.difference_count
+                )
+            });
+            let rows: Vec<_> = full
+                .differences
+                .iter()
+                .map(|row| format!("{}/{} {}", row.column, row.key, row.what))
+                .collect();
+            lines.extend(format_list(&rows, full.difference_count));
+        }
+        lines.join("\n")
+    };
     context.out.show(json, text)?;
     Ok(consistent)
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::cli::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::cli::term::passphrase::{self, Secret};
+use crate::cli::term::passphrase;
 use crate::cli::wallet_access;
 use crate::cli::wallet_client::WalletClient;
 
@@ -62,15 +62,6 @@ fn create_encrypted(context: &Context) -> CliResult<Wallet> {
     Wallet::create(file, Some(&passphrase)).or_fail()
 }
 
-/// Returns the passphrase for a restored wallet. It is optional unless `ask` is set.
-fn passphrase_for_new(context: &Context, ask: bool) -> CliResult<Option<Secret>> {
-    if ask {
-        context.passphrase.new_passphrase().map(Some)
-    } else {
-        context.passphrase.given()
-    }
-}
-
 /// Runs `list-addresses`.
 pub(super) fn list(context: &Context) -> CliResult {
     let wallet = wallet_access::open(context)?;
@@ -113,7 +104,11 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
         )));
     }
     let phrase = passphrase::recovery_phrase()?;
-    let passphrase = passphrase_for_new(context, args.encrypt)?;
+    let passphrase = if args.encrypt {
+        Some(context.passphrase.new_passphrase()?)
+    } else {
+        context.passphrase.given()?
+    };
     let passphrase = passphrase.as_deref().map(String::as_str);
     let file = &context.wallet_file;
     let mut wallet = Wallet::restore(

@@ -6,11 +6,12 @@
 use std::io::{self, Read, stdin};
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{Builder, sleep};
 use std::time::Duration;
 
 use quarry_core::os::signals::is_ignored;
+use quarry_core::util::sync::lock;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::ioctl_fionread;
 use rustix::process::{Signal, getpgrp, getsid, kill_current_process_group};
@@ -75,7 +76,7 @@ pub(crate) fn watch(
 
 impl Drop for Keyboard {
     fn drop(&mut self) {
-        let mut mode = self.0.mode();
+        let mut mode = lock(&self.0.mode);
         mode.restore();
         mode.has_ended = true;
     }
@@ -87,15 +88,11 @@ struct Terminal {
     /// Whether it was this process's controlling terminal at the start.
     is_controlling: bool,
     last_signal: Arc<AtomicUsize>,
+    /// The terminal must be restored after a panic too, so poisoning is ignored.
     mode: Mutex<Mode>,
 }
 
 impl Terminal {
-    fn mode(&self) -> MutexGuard<'_, Mode> {
-        // The terminal must be restored after a panic too.
-        self.mode.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns a socket that gets a byte for each job control signal.
     fn catch_signals(&self) -> io::Result<UnixStream> {
         let (receiver, sender) = UnixStream::pair()?;
@@ -119,7 +116,7 @@ impl Terminal {
         let input = stdin();
         let mut sources = vec![PollFd::new(&signals, PollFlags::IN)];
         let mut timeout = Timespec::try_from(JOB_CHECK_INTERVAL).ok();
-        if self.mode().reads_keys {
+        if lock(&self.mode).reads_keys {
             sources.push(PollFd::new(&input, PollFlags::IN));
             timeout = None;
         }
@@ -141,7 +138,7 @@ impl Terminal {
                 }
             });
         }
-        let mut mode = self.mode();
+        let mut mode = lock(&self.mode);
         // A shell sets its own mode when SIGSTOP, which cannot be caught, suspends its job.
         let was_continued = (self.last_signal)
             .compare_exchange(CONTINUE, NO_SIGNAL, Ordering::SeqCst, Ordering::SeqCst)
@@ -161,12 +158,12 @@ impl Terminal {
 
     /// Runs `suspend` with the terminal as the shell expects to find it.
     fn give_back(&self, suspend: impl FnOnce()) {
-        self.mode().restore();
+        lock(&self.mode).restore();
         self.screen.without_status(suspend);
     }
 
     fn read_keys(&self, signals: &UnixStream, stop: &CancellationToken, pressed: impl Fn(char)) {
-        while !self.mode().has_ended {
+        while !lock(&self.mode).has_ended {
             self.wait(signals);
             match self.follow_job_control() {
                 Ok(true) => {}

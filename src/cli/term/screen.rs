@@ -1,12 +1,13 @@
 //! A status area pinned to the bottom of the terminal, with other output scrolling above it.
 
 use std::io::{self, Write};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use crossterm::cursor::{MoveToColumn, MoveUp};
 use crossterm::queue;
 use crossterm::terminal::{self, Clear, ClearType};
 use quarry_core::util::input::escape_controls;
+use quarry_core::util::sync::lock;
 use rustix::process::getpgrp;
 use rustix::termios::tcgetpgrp;
 
@@ -18,6 +19,7 @@ const DEFAULT_SIZE: (usize, usize) = (80, 24);
 /// The terminal on standard output. All interactive output of `up` and `network` goes through it.
 #[derive(Debug, Default)]
 pub(crate) struct Screen {
+    /// Poisoning is harmless: a stale height causes one bad redraw, which soon scrolls away.
     status: Mutex<Status>,
 }
 
@@ -30,11 +32,6 @@ struct Status {
 }
 
 impl Screen {
-    fn status(&self) -> MutexGuard<'_, Status> {
-        // Poisoning is harmless: a stale height causes one bad redraw, which soon scrolls away.
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Prints lines above the status, with their control characters escaped.
     pub(crate) fn line(&self, text: &str) {
         self.styled(&escape_controls(text));
@@ -43,19 +40,19 @@ impl Screen {
     /// Like [`Self::line`], for text with colours. The caller escapes any input that it quotes.
     pub(crate) fn styled(&self, text: &str) {
         // A write error cannot be displayed. The keyboard reader detects a closed terminal.
-        let _ = self.status().draw_below(text);
+        let _ = lock(&self.status).draw_below(text);
     }
 
     /// Replaces the status, which may have several lines.
     pub(crate) fn set_status(&self, text: String) {
-        let mut status = self.status();
+        let mut status = lock(&self.status);
         status.text = Some(escape_controls(&text));
         let _ = status.draw_below("");
     }
 
     /// Removes the status.
     pub(crate) fn clear_status(&self) {
-        let mut status = self.status();
+        let mut status = lock(&self.status);
         if status.text.take().is_some() {
             let _ = status.draw_below("");
         }
@@ -63,7 +60,7 @@ impl Screen {
 
     /// Erases the status, and keeps other threads from drawing until `work` returns.
     pub(super) fn without_status(&self, work: impl FnOnce()) {
-        let mut status = self.status();
+        let mut status = lock(&self.status);
         let text = status.text.take();
         let _ = status.draw_below("");
         status.text = text;

@@ -30,7 +30,7 @@ pub(super) fn run(context: &Context, args: &AttachArgs, caller: Option<Caller>) 
     let config = match &mut scenario {
         Some(scenario) => {
             scenario.attach(&context.spec).map_err(CliError::usage)?;
-            scenario.config()
+            scenario.config.clone()
         }
         None => config(context, flags, args.targets.len())?,
     };

@@ -158,7 +158,7 @@ pub(super) fn list(context: &Context, name: Option<&str>) -> CliResult {
         load(BackendKind::Nodes).or_else(|_| load(BackendKind::Simulator))
     });
     let all: Vec<_> = all.collect::<Result<_, _>>().or_fail()?;
-    let needs_simulator = |found: &Scenario| found.config().backend == BackendKind::Simulator;
+    let needs_simulator = |found: &Scenario| found.config.backend == BackendKind::Simulator;
     let object = |found: &Scenario| {
         json!({
             "name": found.source.name,

@@ -54,7 +54,7 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
         .then(|| class_config(context, flags))
         .transpose()?;
     let config = match (&scenario, &class_network) {
-        (Some(scenario), _) => scenario.config(),
+        (Some(scenario), _) => scenario.config.clone(),
         (None, Some(config)) => config.clone(),
         (None, None) => config(context, flags, backend)?,
     };

@@ -9,7 +9,6 @@ use serde::Serialize;
 use super::accounts::Accounts;
 use crate::cli::context::Context;
 use crate::cli::published;
-use crate::cli::term::screen::Screen;
 
 /// The startup summary. Its serialized fields are the output of `up --json`.
 #[derive(Debug, Serialize)]
@@ -91,7 +90,7 @@ impl Summary {
         let mut notes: Vec<_> = published::explorer_note(endpoints.explorer)
             .into_iter()
             .collect();
-        if config.mine_to.is_some() && config.hash_rate.is_none() && super::is_on_regtest(context) {
+        if config.mine_to.is_some() && config.hash_rate.is_none() && context.spec.is_regtest() {
             notes
                 .push("without --hash-rate, regtest's reward can fall to 0 within a minute".into());
         }
@@ -169,11 +168,6 @@ impl Summary {
             invitation = self.invitation,
             "node is up"
         );
-    }
-
-    /// Prints the summary as a banner.
-    pub(super) fn print(&self, screen: &Screen) {
-        screen.line(&self.banner());
     }
 
     /// Formats the summary for the caller of `up --detach`.
@@ -269,7 +263,7 @@ impl Summary {
         lines
     }
 
-    fn banner(&self) -> String {
+    pub(super) fn banner(&self) -> String {
         let mut lines = self.facts();
         lines.push(String::new());
         lines.push("Try in another terminal:".to_owned());

@@ -85,7 +85,7 @@ pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -
 fn check_regtest_flags(context: &Context, is_ephemeral: bool) -> CliResult {
     let settings = &context.settings;
     match settings.regtest_flag() {
-        Some(flag) if !is_on_regtest(context) => Err(CliError::Usage(format!(
+        Some(flag) if !context.spec.is_regtest() => Err(CliError::Usage(format!(
             "{flag} works only on regtest, but the network is '{}': add --chain regtest",
             context.spec.name
         ))),
@@ -264,10 +264,6 @@ fn rpc_users(texts: &[String]) -> CliResult<Vec<RpcUser>> {
     users.collect()
 }
 
-fn is_on_regtest(context: &Context) -> bool {
-    context.spec.is_regtest()
-}
-
 /// Returns true if CPU mining is enabled. On regtest it is opt-in: as in Bitcoin Core, blocks are
 /// generated on demand.
 fn mining_enabled(context: &Context, settings: &NodeSettings) -> bool {
@@ -276,7 +272,7 @@ fn mining_enabled(context: &Context, settings: &NodeSettings) -> bool {
         || settings.hash_rate.is_some();
     match settings.no_mine {
         Some(no_mine) => !no_mine,
-        None => is_requested || !is_on_regtest(context),
+        None => is_requested || !context.spec.is_regtest(),
     }
 }
 
@@ -389,7 +385,7 @@ fn announce(
 ) -> CliResult {
     let out = context.out;
     if let Some(screen) = &report.screen {
-        summary.print(screen);
+        screen.line(&summary.banner());
     } else {
         summary.log();
         // A summary would tell the caller that the node is running.

@@ -79,11 +79,8 @@ fn line(status: &NodeStatus, lost: usize, now: u64, width: usize) -> String {
         0 => "no block yet".to_owned(),
         _ => format!("tip {}", format::age(status.tip.header.time, now)),
     };
-    let plural = |count: usize, one: &str, many: &str| {
-        format!("{count} {}", if count == 1 { one } else { many })
-    };
-    let peers = plural(status.network.peers, "peer", "peers");
-    let mempool = format!("{} in mempool", plural(status.mempool, "tx", "txs"));
+    let peers = format::count(status.network.peers, "peer");
+    let mempool = format!("{} in mempool", format::count(status.mempool, "tx"));
     // The losses stand once, next to the first count of blocks.
     let lost_externally = status.miner.payout.map_or(lost, |_| 0);
     let stratum = status.stratum.as_ref();
