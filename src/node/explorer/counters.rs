@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use quarry_core::primitives::{BlockHash, unix_now};
+use quarry_core::util::sync::lock;
 use tokio_util::sync::CancellationToken;
 
 use crate::events::{ChainEvent, Event, EventReader};
@@ -42,12 +43,11 @@ impl Counters {
     /// Returns the most recent reorgs, newest first.
     pub(super) fn latest_reorgs(&self) -> Vec<Reorg> {
         // Ignoring poison is safe: each update is a single push or truncation.
-        let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-        latest.iter().copied().collect()
+        lock(&self.latest).iter().copied().collect()
     }
 
     fn remember(&self, reorg: Reorg) {
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = lock(&self.latest);
         latest.truncate(MAX_REORGS - 1);
         latest.push_front(reorg);
     }

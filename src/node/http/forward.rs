@@ -15,15 +15,14 @@ use axum::http::{HeaderValue, Request};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use quarry_core::util::log;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, split};
+use tokio::io::{AsyncWriteExt, copy, split};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
-use tokio_io_timeout::TimeoutWriter;
 
 use super::locality::FORWARDED_FOR;
-use super::serve::{ACCEPT_PAUSE, HEADER_TIMEOUT, WRITE_TIMEOUT, reject_connection};
+use super::serve::{ACCEPT_PAUSE, HEADER_TIMEOUT, Stream, reject_connection, stream};
 
 /// Time that the server has to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -83,20 +82,8 @@ pub async fn forward(
     }
 }
 
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
-
-impl<T: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for T {}
-
-fn stream(socket: TcpStream) -> impl Stream {
-    // A failure only adds latency.
-    let _ = socket.set_nodelay(true);
-    let mut socket = TimeoutWriter::new(socket);
-    socket.set_timeout(Some(WRITE_TIMEOUT));
-    Box::pin(socket)
-}
-
 /// An error of either side just ends the connection, here and in [`requests`].
-async fn bytes(client: impl Stream, server: impl Stream) {
+async fn bytes(client: Stream, server: Stream) {
     let (mut from_client, mut to_client) = split(client);
     let (mut from_server, mut to_server) = split(server);
     let upstream = async {
@@ -111,7 +98,7 @@ async fn bytes(client: impl Stream, server: impl Stream) {
     }
 }
 
-async fn requests(client: impl Stream, server: impl Stream, from: IpAddr) {
+async fn requests(client: Stream, server: Stream, from: IpAddr) {
     let sending = hyper::client::conn::http1::Builder::new();
     let handshake = sending.handshake(TokioIo::new(server)).await;
     let Ok((sender, upstream)) = handshake else {

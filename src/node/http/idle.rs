@@ -7,14 +7,17 @@
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 use axum::body::{Body, Bytes, HttpBody};
 use hyper::body::{Frame, SizeHint};
+use quarry_core::util::sync::lock;
 use tokio_util::sync::CancellationToken;
 
 /// A server's idle connections, in the order in which they became idle.
+///
+/// Poisoning is ignored because no code that can panic runs under the lock.
 #[derive(Debug, Default)]
 pub(super) struct IdleList(Mutex<Entries>);
 
@@ -27,7 +30,7 @@ struct Entries {
 impl IdleList {
     /// Signals the longest-idle connection to close. Returns `false` if no connection is idle.
     pub(super) fn evict_oldest(&self) -> bool {
-        let longest = self.entries().close.pop_first();
+        let longest = lock(&self.0).close.pop_first();
         longest.is_some_and(|(_, close)| {
             close.cancel();
             true
@@ -35,7 +38,7 @@ impl IdleList {
     }
 
     fn enter(&self, close: &CancellationToken) -> u64 {
-        let mut entries = self.entries();
+        let mut entries = lock(&self.0);
         let number = entries.next;
         entries.next += 1;
         entries.close.insert(number, close.clone());
@@ -43,12 +46,7 @@ impl IdleList {
     }
 
     fn leave(&self, number: u64) {
-        self.entries().close.remove(&number);
-    }
-
-    /// Poisoning is ignored because no code that can panic runs under the lock.
-    fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).close.remove(&number);
     }
 }
 

@@ -8,7 +8,7 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ const HEADER_COUNT: usize = 64;
 /// connections rely on it matching Bitcoin Core's `DEFAULT_HTTP_SERVER_TIMEOUT`.
 pub(super) const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// A connection is closed if the client reads none of a pending response for this long.
-pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that in-flight requests get to finish at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 /// Delay after a failed accept (usually "too many open files"), so that the loop does not spin.
@@ -195,20 +195,27 @@ fn report(name: &'static str, ended: Result<(), JoinError>) {
     }
 }
 
+pub(super) type Stream = Pin<Box<TimeoutWriter<TcpStream>>>;
+
+/// Prepares a socket for serving or forwarding.
+pub(super) fn stream(socket: TcpStream) -> Stream {
+    // Disable Nagle's algorithm. A failure only adds latency to small responses.
+    let _ = socket.set_nodelay(true);
+    // Otherwise a client that never reads would hold its connection slot forever.
+    let mut stream = TimeoutWriter::new(socket);
+    stream.set_timeout(Some(WRITE_TIMEOUT));
+    Box::pin(stream)
+}
+
 async fn connection(
-    stream: TcpStream,
+    socket: TcpStream,
     app: Router,
     idle: Arc<IdleList>,
     header_bytes: usize,
     cancel: CancellationToken,
 ) {
-    // Disable Nagle's algorithm. A failure only adds latency to small responses.
-    let _ = stream.set_nodelay(true);
-    let client = stream.peer_addr().ok();
-    // Otherwise a client that never reads would hold its connection slot forever.
-    let mut stream = TimeoutWriter::new(stream);
-    stream.set_timeout(Some(WRITE_TIMEOUT));
-    let io = TokioIo::new(Box::pin(stream));
+    let client = socket.peer_addr().ok();
+    let io = TokioIo::new(stream(socket));
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())

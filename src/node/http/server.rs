@@ -3,7 +3,7 @@
 //! While no application is installed, requests wait for the next one. A node uses this to restore a
 //! snapshot unnoticed by its clients.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use futures::{StreamExt, stream};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use quarry_core::util::log;
+use quarry_core::util::sync::lock;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -135,11 +136,11 @@ fn bounded(body: Body, cancel: &CancellationToken) -> Body {
     let on_end = ended.clone().drop_guard();
     tokio::spawn(async move {
         ended.run_until_cancelled(grace_ends(&cancel)).await;
-        held.lock().unwrap_or_else(PoisonError::into_inner).take();
+        lock(&held).take();
     });
     Body::from_stream(stream::poll_fn(move |context| {
         let _alive = &on_end;
-        match &mut *source.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &mut *lock(&source) {
             Some(source) => source.poll_next_unpin(context),
             None => Poll::Ready(None),
         }

@@ -138,7 +138,6 @@ struct Manifest {
     hash: BlockHash,
     time: u64,
     /// As in [`Snapshot`]. Versions that do not know the field ignore it.
-    #[serde(default)]
     mocktime: Option<u64>,
     /// The size of each database file, to detect a damaged snapshot before it replaces the chain.
     database: BTreeMap<String, u64>,

@@ -83,12 +83,9 @@ pub(super) async fn events(
         )
             .into_response();
     };
-    let resume_at = match resume_at(&query, request.headers()) {
-        Ok(resume_at) => resume_at,
-        Err(_) => {
-            let message = "Last-Event-ID and from must be <run>-<number>\n";
-            return (StatusCode::BAD_REQUEST, message).into_response();
-        }
+    let Ok(resume_at) = resume_at(&query, request.headers()) else {
+        let message = "Last-Event-ID and from must be <run>-<number>\n";
+        return (StatusCode::BAD_REQUEST, message).into_response();
     };
     let log = site.context.chain.events();
     let resumed = resume_at.as_ref().and_then(|id| {

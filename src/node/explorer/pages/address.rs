@@ -28,7 +28,6 @@ const MAX_UNCONFIRMED: usize = 20;
 /// allows a direct seek, whereas a page number would require reading all earlier pages.
 #[derive(Debug, Deserialize)]
 pub(super) struct Before {
-    #[serde(default)]
     before: Option<String>,
 }
 
@@ -39,11 +38,8 @@ impl Before {
         };
         let parts = text.split_once('.');
         let cursor = parts.and_then(|(height, index)| height.parse().ok().zip(index.parse().ok()));
-        let wrong = || {
-            RequestError::bad_request(
-                "Invalid 'before' parameter: expected HEIGHT.INDEX.".to_owned(),
-            )
-        };
+        let wrong =
+            || RequestError::bad_request("Invalid 'before' parameter: expected HEIGHT.INDEX.");
         cursor.map(Some).ok_or_else(wrong)
     }
 }

@@ -21,7 +21,6 @@ const PAGE_SIZE: u32 = 50;
 /// grows.
 #[derive(Debug, Deserialize)]
 pub(super) struct Before {
-    #[serde(default)]
     before: Option<u32>,
 }
 

@@ -82,7 +82,6 @@ pub(super) fn card(id: &str, title: &str, body: Markup) -> Markup {
 /// The `?page=N` query parameter, counted from 1.
 #[derive(Debug, Deserialize)]
 pub(super) struct Paging {
-    #[serde(default)]
     page: Option<usize>,
 }
 

@@ -28,7 +28,6 @@ const LISTED: usize = 200;
 /// `?block=HASH`: a side-branch block that contains the transaction.
 #[derive(Debug, Deserialize)]
 pub(super) struct BlockHint {
-    #[serde(default)]
     block: Option<BlockHash>,
 }
 
