@@ -45,23 +45,9 @@ impl Adjustable {
 
 /// Guard that removes `node.json` and the RPC cookie, through which commands find the node.
 pub(super) struct Published {
-    dir: NetworkDir,
-    node_file: NodeFile,
-    cookie: Arc<Cookie>,
-}
-
-impl Published {
-    pub(super) const fn new(dir: NetworkDir, node_file: NodeFile, cookie: Arc<Cookie>) -> Self {
-        Self {
-            dir,
-            node_file,
-            cookie,
-        }
-    }
-
-    pub(super) fn cookie(&self) -> Arc<Cookie> {
-        Arc::clone(&self.cookie)
-    }
+    pub(super) dir: NetworkDir,
+    pub(super) node_file: NodeFile,
+    pub(super) cookie: Arc<Cookie>,
 }
 
 impl Drop for Published {

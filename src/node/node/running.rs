@@ -62,14 +62,7 @@ fn reason(cause: &Option<TaskError>) -> String {
 
 /// Handles to the components of a started node.
 pub(super) struct Parts {
-    pub(super) chain: ChainHandle,
-    pub(super) mempool: MempoolHandle,
-    pub(super) network: NetworkHandle,
-    pub(super) miner: MinerHandle,
-    pub(super) stratum: Option<StratumHandle>,
-    pub(super) notices: broadcast::Sender<Notice>,
-    pub(super) wallets: WalletService,
-    pub(super) time: SettableClock,
+    pub(super) view: NodeView,
     pub(super) servers: Servers,
     pub(super) restart: Restart,
     /// Removes `node.json` and the RPC cookie when dropped.
@@ -101,14 +94,14 @@ pub struct NodeStatus {
 /// A cloneable handle for querying a node while [`RunningNode::supervise`] drives it.
 #[derive(Clone)]
 pub struct NodeView {
-    chain: ChainHandle,
-    wallets: WalletService,
-    mempool: MempoolHandle,
-    network: NetworkHandle,
-    miner: MinerHandle,
-    stratum: Option<StratumHandle>,
-    notices: broadcast::Sender<Notice>,
-    time: SettableClock,
+    pub(super) chain: ChainHandle,
+    pub(super) mempool: MempoolHandle,
+    pub(super) network: NetworkHandle,
+    pub(super) miner: MinerHandle,
+    pub(super) stratum: Option<StratumHandle>,
+    pub(super) notices: broadcast::Sender<Notice>,
+    pub(super) wallets: WalletService,
+    pub(super) time: SettableClock,
 }
 
 impl NodeView {
@@ -195,16 +188,7 @@ impl RunningNode {
 
     /// Returns a handle for status queries.
     pub fn view(&self) -> NodeView {
-        NodeView {
-            chain: self.parts.chain.clone(),
-            mempool: self.parts.mempool.clone(),
-            network: self.parts.network.clone(),
-            miner: self.parts.miner.clone(),
-            stratum: self.parts.stratum.clone(),
-            wallets: self.parts.wallets.clone(),
-            notices: self.parts.notices.clone(),
-            time: self.parts.time.clone(),
-        }
+        self.parts.view.clone()
     }
 
     /// Runs until the stop token is cancelled or a task fails, then shuts down gracefully: first
@@ -238,7 +222,7 @@ impl RunningNode {
         }
         cancel.cancel();
         let adjustable = is_restarting.then(|| self.adjustable());
-        self.parts.chain.begin_shutdown();
+        self.parts.view.chain.begin_shutdown();
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         let shut_down = self.shut_down(is_restarting, &mut failure);
         // A task that hangs at any shutdown step must not keep the process alive.
@@ -271,15 +255,16 @@ impl RunningNode {
     }
 
     fn adjustable(&self) -> Adjustable {
-        let wallets = self.parts.wallets.names();
-        let mut unloaded_wallets = self.parts.wallets.names_on_disk().unwrap_or_default();
+        let view = &self.parts.view;
+        let wallets = view.wallets.names();
+        let mut unloaded_wallets = view.wallets.names_on_disk().unwrap_or_default();
         unloaded_wallets.retain(|name| !wallets.contains(name));
         Adjustable {
-            time: self.parts.time.clone(),
-            controls: self.parts.network.controls(),
-            hash_rate: self.parts.miner.target_hash_rate(),
-            auto_mining: self.parts.miner.auto_mining(),
-            fee_estimate: self.parts.mempool.fixed_fee_estimate(),
+            time: view.time.clone(),
+            controls: view.network.controls(),
+            hash_rate: view.miner.target_hash_rate(),
+            auto_mining: view.miner.auto_mining(),
+            fee_estimate: view.mempool.fixed_fee_estimate(),
             wallets,
             unloaded_wallets,
         }
@@ -297,8 +282,8 @@ impl RunningNode {
         while self.tasks.running().iter().any(is_user) {
             self.join_next(failure).await;
         }
-        self.parts.mempool.stop().await;
-        self.parts.chain.stop().await;
+        self.parts.view.mempool.stop().await;
+        self.parts.view.chain.stop().await;
         while !self.tasks.running().is_empty() {
             self.join_next(failure).await;
         }
@@ -363,16 +348,16 @@ mod tests {
     /// Injects a panic into the named task, on the thread that does its work.
     async fn break_task(node: &RunningNode, name: &'static str) {
         match name {
-            "chain" => node.parts.chain.panic_on_its_thread().await,
-            "mempool" => node.parts.mempool.panic_on_its_thread().await,
+            "chain" => node.parts.view.chain.panic_on_its_thread().await,
+            "mempool" => node.parts.view.mempool.panic_on_its_thread().await,
             "miner" => {
-                let (miner, chain) = (node.parts.miner.clone(), node.parts.chain.clone());
+                let (miner, chain) = (node.parts.view.miner.clone(), node.parts.view.chain.clone());
                 let searched = move || miner.panic_on_its_threads(chain.reader());
                 tokio::task::spawn_blocking(searched)
                     .await
                     .expect("inject the panic");
             }
-            "network" => node.parts.network.panic_in_its_task().await,
+            "network" => node.parts.view.network.panic_in_its_task().await,
             _ => node.tasks.panic_in(name),
         }
     }
@@ -393,9 +378,9 @@ mod tests {
         run_bounded(async {
             let tmp = tempfile::tempdir().expect("create a directory");
             let node = start_on_loopback(&DataDir::new(tmp.path())).await;
-            let miner = StopOnDrop(node.parts.miner.clone());
-            let network = node.parts.network.clone();
-            let chain = node.parts.chain.reader().clone();
+            let miner = StopOnDrop(node.parts.view.miner.clone());
+            let network = node.parts.view.network.clone();
+            let chain = node.parts.view.chain.reader().clone();
             drop(gate(miner, None, network, chain, node.stop_token()));
             let error = run_until_failure(node).await;
             let NodeError::Task { task, cause } = &error else {

@@ -26,7 +26,7 @@ use super::funding;
 use super::handover::{Adjustable, Handover, Presence, Published};
 use super::mining;
 use super::mock_time;
-use super::running::{Parts, RunningNode};
+use super::running::{NodeView, Parts, RunningNode};
 use super::servers::Servers;
 use super::start_error::{StartError, system};
 use super::tasks::{TaskError, Tasks};
@@ -118,15 +118,6 @@ struct Starting<'a> {
     mempool: Option<MempoolHandle>,
 }
 
-/// The components that the RPC server and the explorer give access to, besides the chain.
-struct Components {
-    mempool: MempoolHandle,
-    network: NetworkHandle,
-    miner: MinerHandle,
-    stratum: Option<StratumHandle>,
-    wallets: WalletService,
-}
-
 impl Starting<'_> {
     /// Starts everything but the chain. A `presence` is given on the restart after a restore.
     async fn start_components(
@@ -169,41 +160,41 @@ impl Starting<'_> {
         let gate = mining::gate(stop_miner, stratum.clone(), network.clone(), chain, cancel);
         self.tasks.spawn("mining gate", gate);
 
-        let components = Components {
+        let view = NodeView {
+            chain: self.chain.clone(),
             mempool,
             network,
             miner,
             stratum,
+            notices,
             wallets: self.open_wallets(adjustable).await?,
+            time: self.time.clone(),
         };
 
         self.check_cancelled()?;
         let dir = self.config.network_dir();
         let cookie = match &published {
-            Some(published) => published.cookie(),
+            Some(published) => Arc::clone(&published.cookie),
             None => Arc::new(Cookie::create(dir.path())?),
         };
         let (endpoints, restart) = (&servers.endpoints, servers.restart());
-        let context = self.rpc_context(&components, endpoints, &restart);
+        let context = self.rpc_context(&view, endpoints, &restart);
         self.start_wallet_sync(Arc::clone(&context));
         let rpc = self.rpc_router(Arc::clone(&context), &cookie, users);
-        let explorer = self.start_explorer(&components, context);
+        let explorer = self.start_explorer(&view, context);
         self.serve_http(&servers, rpc, explorer);
 
-        let node_file = node_file(self.config, endpoints, &components.network);
+        let node_file = node_file(self.config, endpoints, &view.network);
         node_file.write(dir.path()).map_err(system("node.json"))?;
         Ok(Parts {
-            chain: self.chain.clone(),
-            mempool: components.mempool,
-            network: components.network,
-            miner: components.miner,
-            stratum: components.stratum,
-            notices,
-            wallets: components.wallets,
-            time: self.time.clone(),
+            view,
             servers,
             restart,
-            published: published.unwrap_or_else(|| Published::new(dir, node_file, cookie)),
+            published: published.unwrap_or_else(|| Published {
+                dir,
+                node_file,
+                cookie,
+            }),
         })
     }
 
@@ -387,18 +378,18 @@ impl Starting<'_> {
 
     fn rpc_context(
         &self,
-        components: &Components,
+        view: &NodeView,
         endpoints: &Endpoints,
         restart: &Restart,
     ) -> Arc<RpcContext> {
         Arc::new(RpcContext {
             chain: self.chain.clone(),
-            mempool: components.mempool.clone(),
-            miner: Some(components.miner.clone()),
-            stratum: components.stratum.clone(),
-            network: Some(components.network.clone()),
+            mempool: view.mempool.clone(),
+            miner: Some(view.miner.clone()),
+            stratum: view.stratum.clone(),
+            network: Some(view.network.clone()),
             expects_peers: self.config.expects_peers(),
-            wallet: components.wallets.clone(),
+            wallet: view.wallets.clone(),
             long_polls: LongPolls::new(Some(self.files.connections())),
             stop: self.cancel.clone(),
             clock: self.time.clock(),
@@ -437,14 +428,14 @@ impl Starting<'_> {
     }
 
     /// Starts the explorer's background work, and returns its routes.
-    fn start_explorer(&mut self, components: &Components, rpc: Arc<RpcContext>) -> Router {
+    fn start_explorer(&mut self, view: &NodeView, rpc: Arc<RpcContext>) -> Router {
         let config = self.config;
         let context = ExplorerContext {
             chain: self.chain.clone(),
-            mempool: components.mempool.clone(),
-            miner: Some(components.miner.clone()),
-            stratum: components.stratum.clone(),
-            network: Some(components.network.clone()),
+            mempool: view.mempool.clone(),
+            miner: Some(view.miner.clone()),
+            stratum: view.stratum.clone(),
+            network: Some(view.network.clone()),
             faucet: config.faucet.map(|cap| Arc::new(faucet::start(rpc, cap))),
             started: self.started,
         };

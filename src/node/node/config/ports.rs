@@ -216,6 +216,12 @@ pub(crate) fn bind_unless(
         (Service::P2p, ip) => ip,
         (_, ip) => quarry_core::os::pod::listen_ip(ip),
     };
+    let failed = |address, source| PortError::Other {
+        service: name,
+        address,
+        flag,
+        source,
+    };
     if let Some(port) = at.port {
         let address = SocketAddr::new(ip, port);
         return try_bind(address, None).map_err(|source| match source.kind() {
@@ -224,12 +230,7 @@ pub(crate) fn bind_unless(
                 address,
                 flag,
             },
-            _ => PortError::Other {
-                service: name,
-                address,
-                flag,
-                source,
-            },
+            _ => failed(address, source),
         });
     }
     let default = service.default_port();
@@ -249,14 +250,7 @@ pub(crate) fn bind_unless(
         }
         match try_bind(address, (port != first).then_some(first)) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
-            Err(source) => {
-                return Err(PortError::Other {
-                    service: name,
-                    address,
-                    flag,
-                    source,
-                });
-            }
+            Err(source) => return Err(failed(address, source)),
             Ok(bound) => return Ok(bound),
         }
     }
