@@ -117,6 +117,11 @@ impl RpcError {
         Self::new(code::INVALID_PARAMETER, message)
     }
 
+    /// Error -3: a value has the wrong type.
+    pub(crate) fn wrong_type(message: impl Into<String>) -> Self {
+        Self::new(code::TYPE_ERROR, message)
+    }
+
     /// Error -5: the requested address, transaction or block is invalid or unknown.
     pub(crate) fn not_found(message: impl Into<String>) -> Self {
         Self::new(code::INVALID_ADDRESS_OR_KEY, message)

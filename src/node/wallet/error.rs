@@ -3,7 +3,7 @@
 //! No message contains a secret: a recovery phrase word, a passphrase or a key.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use itertools::Itertools;
 use quarry_core::consensus::RuleError;
@@ -224,6 +224,13 @@ pub enum WalletError {
     },
 }
 
+impl WalletError {
+    pub(super) fn corrupt(path: &Path, what: impl Into<String>) -> Self {
+        let (path, what) = (path.to_owned(), what.into());
+        Self::Corrupt { path, what }
+    }
+}
+
 /// An error in building or signing a transaction. Nothing was changed or broadcast.
 #[derive(Debug, thiserror::Error)]
 pub enum PaymentError {
@@ -253,7 +260,8 @@ pub enum PaymentError {
         /// The requested fee rate in sat/kvB.
         rate: u64,
     },
-    /// The fee is so high that it is probably a mistake; see [`ABSURD_FEE`](super::ABSURD_FEE).
+    /// The fee is so high that it is probably a mistake; see
+    /// [`ABSURD_FEE`](super::spend::tx_builder::ABSURD_FEE).
     #[error(
         "the fee would be {fee} for an amount of {amount}; lower the fee rate, or raise the node's limit with `up --max-tx-fee`"
     )]
@@ -290,9 +298,6 @@ pub enum PaymentError {
     /// The wallet has no private key for a selected coin.
     #[error("the wallet has no key for the coins of {0}; pay from one of its own addresses")]
     NotOurs(PubkeyHash),
-    /// The balance suffices only with coins that are locked or spent by unconfirmed transactions.
-    #[error("the required coins are locked or spent by unconfirmed transactions")]
-    Reserved,
     /// The wallet is locked, watch-only or corrupt.
     #[error(transparent)]
     Wallet(#[from] WalletError),

@@ -71,10 +71,10 @@ pub(crate) use persist::payment_ids::PaymentId;
 pub(crate) use psbt::{InputState, Psbt, PsbtError, PsbtKey};
 pub(crate) use spend::coin_selection::MAX_TX_BYTES;
 pub use spend::coin_selection::{FeeRate, WalletCoin};
-pub(crate) use spend::tx_builder::{
-    ABSURD_FEE, PreparedTransaction, SignedTransaction, worth_spending,
-};
 pub use spend::tx_builder::{Payment, prepare, sign_prepared};
+pub(crate) use spend::tx_builder::{
+    PreparedTransaction, SignedTransaction, default_max_fee, worth_spending,
+};
 pub(crate) use tx_store::{
     BlockConflict, Detail, ListedCoin, MissingAncestor, Payee, Received, Total, TxRecord, TxStatus,
     TxStore, WalletTx,

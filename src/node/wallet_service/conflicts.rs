@@ -25,7 +25,7 @@ pub(super) fn find_conflicts(
             let conflict = BlockConflict::new(point, spender, (found.block, found.height));
             // The store sees a block above its tip when it connects that block.
             if spender != *txid && is_in_chain_of(context, tx_store.tip().0, &conflict) {
-                tx_store.add_conflict(txid, conflict);
+                tx_store.add_conflicts(txid, [conflict]);
             }
         }
     }

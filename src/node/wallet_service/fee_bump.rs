@@ -163,8 +163,7 @@ impl Original {
         if status.is_some_and(|status| open.tx_store.confirmations(status) != 0) {
             return Err(BumpError::NotPending);
         }
-        let chain = context.spec().chain_id();
-        let sent = open.wallet.outgoing_payment(&chain, txid);
+        let sent = open.wallet.outgoing_payment(&open.chain, txid);
         match sent.and_then(|sent| sent.replaced_by) {
             Some(by) => Err(BumpError::AlreadyBumped { txid: *txid, by }),
             None => Ok(()),
@@ -223,14 +222,8 @@ impl Original {
 }
 
 /// Metadata for the replacement of `txid`, which inherits its comments.
-pub(crate) fn replacement_metadata(
-    context: &WalletContext,
-    open: &OpenWallet<'_>,
-    txid: Txid,
-) -> TxMetadata {
-    let sent = open
-        .wallet
-        .outgoing_payment(&context.spec().chain_id(), &txid);
+pub(crate) fn replacement_metadata(open: &OpenWallet<'_>, txid: Txid) -> TxMetadata {
+    let sent = open.wallet.outgoing_payment(&open.chain, &txid);
     let (comment, to) = sent
         .map(|sent| (sent.comment.clone(), sent.to.clone()))
         .unwrap_or_default();

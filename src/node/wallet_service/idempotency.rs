@@ -1,11 +1,12 @@
 //! Idempotency keys: a request that repeats a key pays nothing, and gets the first receipt.
 
 use std::borrow::Cow;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, sha256};
 use quarry_core::util::input::trim;
+use quarry_core::util::sync::lock;
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -52,13 +53,8 @@ impl KeyedRequest {
             bytes.extend(amount.units().to_le_bytes());
         }
         let request = hex::encode(sha256(&bytes));
-        let lock = &KEYS[usize::from(sha256(trim(&id).as_bytes())[0])];
-        let turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
-        Self {
-            id,
-            request,
-            _turn: turn,
-        }
+        let _turn = lock(&KEYS[usize::from(sha256(trim(&id).as_bytes())[0])]);
+        Self { id, request, _turn }
     }
 
     /// Returns the receipt of the payment that has used the key, if there is one.

@@ -6,7 +6,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use quarry_core::primitives::{BlockHash, OutPoint, PubkeyHash, Transaction};
 use quarry_core::util::log;
+use quarry_core::util::sync::lock;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, spawn_blocking};
@@ -38,12 +38,11 @@ const IDLE_POLLS: u32 = 200;
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A handle to a loaded wallet. Clones share the same wallet.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct LoadedWallet {
     inner: Arc<Inner>,
 }
 
-#[derive(Debug)]
 struct Inner {
     /// Whether `createwallet` was called with `blank`, which the wallet file does not record.
     is_created_blank: AtomicBool,
@@ -58,7 +57,7 @@ struct Inner {
     followers: watch::Sender<()>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct State {
     wallet: Option<Wallet>,
     locks_at: Option<Deadline>,
@@ -88,12 +87,6 @@ struct Deadline {
     clock: Clock,
 }
 
-impl fmt::Debug for Deadline {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.until.fmt(f)
-    }
-}
-
 impl Deadline {
     fn has_passed(&self) -> bool {
         // `until` is rounded down to a second, so reaching it is not enough.
@@ -116,9 +109,8 @@ impl LoadedWallet {
         }
     }
 
-    pub(crate) fn with_wallet(name: String, path: PathBuf, wallet: Wallet) -> Self {
-        let loaded = Self::new(name, path);
-        let mut wallet = wallet;
+    pub(crate) fn with_wallet(name: String, mut wallet: Wallet) -> Self {
+        let loaded = Self::new(name, wallet.path().to_owned());
         // A newly created encrypted wallet is still unlocked, but must be loaded locked.
         let _ = wallet.lock();
         loaded.state().wallet = Some(wallet);
@@ -300,7 +292,8 @@ impl LoadedWallet {
         hashes: &[PubkeyHash],
         make: impl Fn(usize) -> AddressDisplay,
     ) -> Vec<Arc<AddressDisplay>> {
-        let known = self.address_cache().find(key_changes, hashes.iter());
+        // Poisoning is ignored, as a partly filled cache is still valid.
+        let known = lock(&self.inner.cache).find(key_changes, hashes.iter());
         let all = hashes.iter().enumerate().zip(&known);
         let missing = all.filter(|(_, known)| known.is_none());
         let made: Vec<(PubkeyHash, AddressDisplay)> = missing
@@ -309,18 +302,12 @@ impl LoadedWallet {
         let mut made = if made.is_empty() {
             Vec::new()
         } else {
-            self.address_cache().put(key_changes, made)
+            lock(&self.inner.cache).put(key_changes, made)
         }
         .into_iter();
         let each = known.into_iter().map(|known| known.or_else(|| made.next()));
         each.map(|display| display.expect("every cache miss was filled, in order"))
             .collect()
-    }
-
-    fn address_cache(&self) -> MutexGuard<'_, AddressCache> {
-        // Poisoning is ignored, as a partly filled cache is still valid.
-        let lock = self.inner.cache.lock();
-        lock.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Rescans the blocks within `heights`, and rebuilds the transaction store if it lacks any of
@@ -336,7 +323,7 @@ impl LoadedWallet {
         heights: Option<RangeInclusive<u32>>,
     ) -> Result<bool, Error> {
         let stop = context.stop.child_token();
-        match &mut *self.rescan_token() {
+        match &mut *lock(&self.inner.rescan) {
             Some(running) if !running.is_cancelled() => return Err(Error::Rescanning),
             slot => *slot = Some(stop.clone()),
         }
@@ -370,13 +357,10 @@ impl LoadedWallet {
 
     /// Aborts the [`rescan`](Self::rescan) in progress. Returns `false` if there is none.
     pub(crate) fn abort_rescan(&self) -> bool {
-        let running = self.rescan_token().take().filter(|it| !it.is_cancelled());
+        let running = lock(&self.inner.rescan)
+            .take()
+            .filter(|it| !it.is_cancelled());
         running.inspect(CancellationToken::cancel).is_some()
-    }
-
-    fn rescan_token(&self) -> MutexGuard<'_, Option<CancellationToken>> {
-        let lock = self.inner.rescan.lock();
-        lock.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Unlocks the wallet for `duration`, replacing any earlier timeout. Blocks during key

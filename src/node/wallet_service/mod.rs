@@ -102,13 +102,12 @@ impl NextChange {
 ///
 /// The default wallet's file may be created later, and other processes may add addresses to wallet
 /// files. Both are detected on each use.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct WalletService {
     inner: Arc<Inner>,
     max_tx_fee: Amount,
 }
 
-#[derive(Debug)]
 struct Inner {
     data_dir: PathBuf,
     /// Keyed by wallet name; the default wallet's name is empty.
@@ -141,7 +140,7 @@ impl WalletService {
                 events: Mutex::new((sender, Some(first))),
                 opening: Mutex::default(),
             }),
-            max_tx_fee: Amount::from_units(wallet::ABSURD_FEE).expect("0.1 coin is a valid amount"),
+            max_tx_fee: wallet::default_max_fee(),
         }
     }
 
@@ -227,7 +226,7 @@ impl WalletService {
     }
 
     fn add_unlisted(&self, name: &str, wallet: Wallet) -> LoadedWallet {
-        let added = LoadedWallet::with_wallet(name.to_owned(), wallet.path().to_owned(), wallet);
+        let added = LoadedWallet::with_wallet(name.to_owned(), wallet);
         lock(&self.inner.unlisted).insert(name.to_owned(), added.clone());
         added
     }
@@ -356,8 +355,7 @@ impl WalletService {
         if !name.is_empty() && loaded.contains_key(name) {
             return Err(Error::AlreadyLoaded(name.to_owned()));
         }
-        let path = wallet.path().to_owned();
-        let made = LoadedWallet::with_wallet(name.to_owned(), path, wallet);
+        let made = LoadedWallet::with_wallet(name.to_owned(), wallet);
         loaded.insert(name.to_owned(), made.clone());
         Ok(made)
     }

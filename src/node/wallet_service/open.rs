@@ -32,14 +32,13 @@ impl OpenWallet<'_> {
     /// Locks or unlocks coins, all or none. Unlocking with `points` of `None` clears every lock.
     pub(crate) fn set_coin_locks(
         &mut self,
-        chain: ChainId,
         points: Option<Vec<OutPoint>>,
         unlock: bool,
         persistent: bool,
     ) -> Result<(), Error> {
         let Some(points) = points else {
             if unlock {
-                self.wallet.unlock_coins(&chain, None)?;
+                self.wallet.unlock_coins(&self.chain, None)?;
                 self.locked_coins.clear();
             }
             return Ok(());
@@ -63,8 +62,8 @@ impl OpenWallet<'_> {
             }
         }
         match (unlock, persistent) {
-            (true, _) => self.wallet.unlock_coins(&chain, Some(&points))?,
-            (false, true) => self.wallet.lock_coins(chain, &points)?,
+            (true, _) => self.wallet.unlock_coins(&self.chain, Some(&points))?,
+            (false, true) => self.wallet.lock_coins(self.chain, &points)?,
             (false, false) => {}
         }
         for point in points {
@@ -86,6 +85,12 @@ impl OpenWallet<'_> {
     pub(crate) fn is_change(&self, hash: &PubkeyHash) -> bool {
         let owned = self.address(hash);
         owned.is_some_and(|owned| owned.is_change()) && self.wallet.label(hash).is_none()
+    }
+
+    /// The label that an address is listed with: empty for a receiving address that has none.
+    pub(crate) fn label(&self, hash: &PubkeyHash) -> Option<&str> {
+        let is_listed = self.address(hash).is_some_and(|owned| !owned.is_change());
+        self.wallet.label(hash).or(is_listed.then_some(""))
     }
 
     /// Whether `listunspent` calls a coin safe (Bitcoin Core, `AvailableCoins`). Either version of a bumped

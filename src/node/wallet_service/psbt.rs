@@ -7,21 +7,6 @@ use super::error::Error;
 use super::open::OpenWallet;
 use crate::wallet::Psbt;
 
-/// Derives an input's key from its BIP32 origin in the PSBT. This covers addresses that a
-/// watch-only copy of the wallet revealed but this wallet has not.
-fn key_from_origin(
-    open: &OpenWallet<'_>,
-    psbt: &Psbt,
-    input: usize,
-    hash: &PubkeyHash,
-) -> Result<Option<SecretKey>, Error> {
-    let mut named = psbt.input_keys(input).into_iter();
-    match named.find(|key| hash160(&key.public) == *hash) {
-        Some(key) => Ok(open.wallet.secret_key_at(&key.origin, hash)?),
-        None => Ok(None),
-    }
-}
-
 /// Adds the origins of the wallet's keys to its outputs and unfinalized inputs.
 pub(crate) fn add_key_origins(open: &OpenWallet<'_>, psbt: &mut Psbt) {
     for input in 0..psbt.transaction().inputs.len() {
@@ -47,8 +32,14 @@ pub(crate) fn signing_key(
     input: usize,
     hash: &PubkeyHash,
 ) -> Result<Option<SecretKey>, Error> {
-    match open.wallet.secret_key_for(hash)? {
-        Some(key) => Ok(Some(key)),
-        None => key_from_origin(open, psbt, input, hash),
+    if let Some(key) = open.wallet.secret_key_for(hash)? {
+        return Ok(Some(key));
+    }
+    // The input's BIP32 origin covers addresses that a watch-only copy of the wallet revealed but
+    // this wallet has not.
+    let mut named = psbt.input_keys(input).into_iter();
+    match named.find(|key| hash160(&key.public) == *hash) {
+        Some(key) => Ok(open.wallet.secret_key_at(&key.origin, hash)?),
+        None => Ok(None),
     }
 }

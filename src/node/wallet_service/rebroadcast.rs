@@ -142,8 +142,7 @@ pub(crate) fn abandon(
         return Err(Error::NotAbandonable);
     }
     // Persist first, so that the inputs are not freed unless a restart would free them too.
-    open.wallet
-        .abandon(&context.spec().chain_id(), &abandoned)?;
+    open.wallet.abandon(&open.chain, &abandoned)?;
     open.tx_store.abandon(txid);
     history::save(context, open.wallet, (open.tx_store, open.index))
 }

@@ -380,9 +380,8 @@ fn prepare_within_limits(
 /// Adds a hint to an insufficient-funds error if a stuck transaction reserves some of the wallet's
 /// coins. A transaction is stuck if a reorg removed another of its inputs, possibly for good.
 fn with_stuck_transaction(context: &WalletContext, open: &OpenWallet<'_>, error: Error) -> Error {
-    let chain = context.spec().chain_id();
     let is_stuck = |txid: &Txid| {
-        let sent = open.wallet.outgoing_payment(&chain, txid);
+        let sent = open.wallet.outgoing_payment(&open.chain, txid);
         let inputs = sent.into_iter().flat_map(|sent| &sent.tx.inputs);
         let points: Vec<OutPoint> = inputs.map(|input| input.previous_output).collect();
         let coins = coins_at(context, &points).unwrap_or_default();

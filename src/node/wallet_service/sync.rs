@@ -8,7 +8,6 @@
 //! Addresses are discovered before the blocks that pay them are connected. A store that has passed
 //! over a payment must be built again.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -62,15 +61,6 @@ pub(crate) struct SyncState {
     save_failed: Option<Instant>,
     /// The height at which the journal was last searched for settled transactions.
     pruned_at: Option<u32>,
-}
-
-impl fmt::Debug for SyncState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SyncState")
-            .field("tip", &self.tx_store.tip())
-            .field("transactions", &self.tx_store.transaction_count())
-            .finish_non_exhaustive()
-    }
 }
 
 /// Outcome of processing the pending events.

@@ -26,7 +26,7 @@ use crate::miner::{AutoMining, CpuShare, HashRate, Kernel, Niceness, ThreadCount
 use crate::network::{AllowedPeer, Controls, LinkRule};
 use crate::node::datadir::chain_choice;
 use crate::node::telemetry::LogFormat;
-use crate::wallet::ABSURD_FEE;
+use crate::wallet::default_max_fee;
 
 const MINING: &str = "Mining";
 const PEERS: &str = "Peers";
@@ -374,8 +374,7 @@ impl NodeSettings {
 
     /// Returns the highest fee that a wallet transaction may pay.
     pub fn max_tx_fee(&self) -> Amount {
-        let default = || Amount::from_units(ABSURD_FEE).expect("the default is below the supply");
-        self.max_tx_fee.unwrap_or_else(default)
+        self.max_tx_fee.unwrap_or_else(default_max_fee)
     }
 }
 

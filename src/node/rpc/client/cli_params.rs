@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use crate::rpc::error::RpcError;
 use crate::rpc::methods;
-use crate::rpc::schema::method::Kind;
+use crate::rpc::schema::method::{Kind, Param};
 use crate::rpc::server::duplicate_keys::reject_duplicate_keys;
 use quarry_core::util::input::excerpt;
 
@@ -16,7 +16,7 @@ use quarry_core::util::input::excerpt;
 pub fn positional_params(method: &str, texts: &[String]) -> Result<Value, RpcError> {
     let values = texts.iter().enumerate().map(|(index, text)| {
         let param = methods::find(method).and_then(|method| method.params.get(index));
-        value(param.map(|param| (param.name, param.kind)), text)
+        value(param, text)
     });
     Ok(Value::Array(values.collect::<Result<_, _>>()?))
 }
@@ -42,10 +42,7 @@ pub fn named_params(method: &str, texts: &[String]) -> Result<Value, RpcError> {
             continue;
         };
         let param = methods::find(method).and_then(|method| method.named(name));
-        name_once(
-            name,
-            value(param.map(|param| (param.name, param.kind)), text)?,
-        )?;
+        name_once(name, value(param, text)?)?;
     }
     if !positional.is_empty() {
         name_once("args", positional_params(method, &positional)?)?;
@@ -55,7 +52,8 @@ pub fn named_params(method: &str, texts: &[String]) -> Result<Value, RpcError> {
 
 /// Converts one argument. An unknown parameter becomes JSON if it parses and a string otherwise;
 /// the server validates it.
-fn value(param: Option<(&str, Kind)>, text: &str) -> Result<Value, RpcError> {
+fn value(param: Option<&Param>, text: &str) -> Result<Value, RpcError> {
+    let param = param.map(|param| (param.name, param.kind));
     let plain = || Value::String(text.to_owned());
     if !matches!(param, Some((_, Kind::Text))) {
         reject_duplicate_keys(text.as_bytes())?;

@@ -228,7 +228,7 @@ impl Client {
     /// # Errors
     /// [`ClientError`].
     pub fn call(&self, method: &str, params: Value) -> Result<Value, ClientError> {
-        self.post(method, params, None)
+        self.result_of(self.exchange(&request(method, params), None)?)
     }
 
     /// Like [`call`](Self::call), but fails with [`ClientError::Timeout`] after `timeout`.
@@ -238,7 +238,7 @@ impl Client {
         params: Value,
         timeout: Duration,
     ) -> Result<Value, ClientError> {
-        self.post(method, params, Some(timeout))
+        self.result_of(self.exchange(&request(method, params), Some(timeout))?)
     }
 
     /// Like [`call`](Self::call), but deserializes the result into `T`.
@@ -284,15 +284,6 @@ impl Client {
         let replies: Vec<_> = self.exchange(&requests, None)?;
         let parse = |reply| self.parse(method, &self.result_of(reply)?);
         replies.into_iter().map(parse).collect()
-    }
-
-    fn post(
-        &self,
-        method: &str,
-        params: Value,
-        limit: Option<Duration>,
-    ) -> Result<Value, ClientError> {
-        self.result_of(self.exchange(&request(method, params), limit)?)
     }
 
     fn exchange<T: DeserializeOwned>(

@@ -53,7 +53,6 @@ pub struct NodeFile {
     /// The JSON-RPC listen address.
     pub rpc: SocketAddr,
     /// The explorer's listen address, if enabled.
-    #[serde(default)]
     pub explorer: Option<SocketAddr>,
     /// The P2P listen multiaddresses.
     #[serde(default)]

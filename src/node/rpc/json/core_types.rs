@@ -135,8 +135,19 @@ pub(crate) struct TxView<'a> {
     pub(crate) with_prevouts: bool,
 }
 
+/// Renders a transaction without the coins that it spends.
+pub(crate) fn decoded(tx: &Transaction, version: u8) -> DecodedTransaction {
+    let view = TxView {
+        tx,
+        txid: tx.txid(),
+        spent: None,
+        with_prevouts: false,
+    };
+    transaction(&view, version)
+}
+
 /// The decoded transaction, without the fields that describe its block.
-pub(crate) fn transaction(rendered: &TxView<'_>, version: u8) -> DecodedTransaction {
+fn transaction(rendered: &TxView<'_>, version: u8) -> DecodedTransaction {
     let TxView {
         tx,
         txid,

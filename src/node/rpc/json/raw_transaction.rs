@@ -136,7 +136,7 @@ fn input(value: &Value, sequence: u32) -> Result<TxIn, RpcError> {
 pub(crate) fn named_outpoint(value: &Value) -> Result<OutPoint, RpcError> {
     let not_a = |expected: &str, found: &Value| {
         let found = type_name(found);
-        wrong_type(&format!(
+        RpcError::wrong_type(format!(
             "JSON value of type {found} is not of expected type {expected}"
         ))
     };
@@ -169,7 +169,7 @@ pub(crate) fn outpoint(fields: &Map<String, Value>) -> Result<OutPoint, RpcError
 
 fn whole(value: &Value, name: &str) -> Result<u32, RpcError> {
     if !value.is_number() {
-        return Err(wrong_type(&format!("{name}: expected a number")));
+        return Err(RpcError::wrong_type(format!("{name}: expected a number")));
     }
     let number = value.as_u64().and_then(|number| u32::try_from(number).ok());
     number.ok_or_else(|| {
@@ -211,23 +211,24 @@ fn outputs(value: Option<&Value>, address_version: u8) -> Result<Vec<TxOut>, Rpc
                     "Invalid parameter, data outputs are not supported on this chain",
                 ));
             }
-            let to = Address::parse(trim(name), address_version)
-                .map_err(|error| RpcError::invalid_address(name, &error))?
-                .pubkey_hash();
+            let to = listed_address(name, address_version)?;
             if !seen.insert(to) {
                 let message = format!("Invalid parameter, duplicated address: {name}");
                 return Err(RpcError::invalid_parameter(message));
             }
-            output(to, value)
+            Ok(TxOut {
+                value: output_amount(value)?.into(),
+                script_pubkey: Script::p2pkh(&to),
+            })
         })
         .collect()
 }
 
-fn output(to: PubkeyHash, value: &Value) -> Result<TxOut, RpcError> {
-    Ok(TxOut {
-        value: output_amount(value)?.into(),
-        script_pubkey: Script::p2pkh(&to),
-    })
+/// Parses an address that may be one of many, so the error names it.
+pub(crate) fn listed_address(text: &str, version: u8) -> Result<PubkeyHash, RpcError> {
+    let address = Address::parse(trim(text), version);
+    let address = address.map_err(|error| RpcError::invalid_address(text, &error))?;
+    Ok(address.pubkey_hash())
 }
 
 /// Parses the amount of an output.
@@ -235,7 +236,7 @@ pub(crate) fn output_amount(value: &Value) -> Result<Amount, RpcError> {
     if value.is_string() || value.is_number() {
         amount_of("amount", value)
     } else {
-        Err(wrong_type("Amount is not a number or string"))
+        Err(RpcError::wrong_type("Amount is not a number or string"))
     }
 }
 
@@ -307,8 +308,4 @@ pub(crate) fn is_signed(
         let digest = || digests.signature_hash(index, &Script::p2pkh(hash));
         key.pubkey_hash() == *hash && verify(&key, &digest(), &signature)
     })
-}
-
-fn wrong_type(message: &str) -> RpcError {
-    RpcError::new(code::TYPE_ERROR, message)
 }

@@ -81,7 +81,7 @@ pub(crate) fn range_of(value: &Value) -> Result<(u32, u32), RpcError> {
     let (first, last) = match value {
         Value::Array(ends) => match &ends[..] {
             [first, last] => (index(first), index(last)),
-            _ => return Err(wrong("Range must be specified as end or as [begin,end]")),
+            _ => (None, None),
         },
         end => (Some(0), index(end)),
     };

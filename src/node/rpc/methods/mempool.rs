@@ -363,8 +363,7 @@ fn outpoint(value: &Value) -> Result<OutPoint, RpcError> {
                 "Invalid parameter, vout cannot be negative",
             )),
         },
-        None => Err(RpcError::new(
-            code::TYPE_ERROR,
+        None => Err(RpcError::wrong_type(
             "JSON value of type null is not of expected type number: each output must be \
              {\"txid\": \"hex\", \"vout\": n}",
         )),

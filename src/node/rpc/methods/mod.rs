@@ -40,7 +40,6 @@ static CATEGORIES: &[(&str, &[Method])] = &[
     ("Rawtransactions", raw_transactions::relay::METHODS),
     ("Rawtransactions", wallet::RAW_METHODS),
     ("Util", util::METHODS),
-    ("Util", util::KEY_METHODS),
     ("Wallet", wallet::METHODS),
 ];
 

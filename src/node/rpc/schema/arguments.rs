@@ -89,15 +89,15 @@ impl<'a> Arguments<'a> {
                     "JSON value of type {found} for field {} is not of expected type {expected}",
                     option.name
                 );
-                return Err(RpcError::new(code::TYPE_ERROR, message));
+                return Err(RpcError::wrong_type(message));
             }
             fields.push(Field::new(option, value)?);
         }
         match given.keys().next() {
-            Some(unknown) => Err(RpcError::new(
-                code::TYPE_ERROR,
-                format!("Unexpected key {}", excerpt(unknown)),
-            )),
+            Some(unknown) => Err(RpcError::wrong_type(format!(
+                "Unexpected key {}",
+                excerpt(unknown)
+            ))),
             None => Ok(Self { fields }),
         }
     }
@@ -106,7 +106,8 @@ impl<'a> Arguments<'a> {
         self.fields.iter().find(|field| field.param.name == name)
     }
 
-    fn value(&self, name: &str) -> Option<&Value> {
+    /// An optional value of any type that the parameter allows.
+    pub(crate) fn any(&self, name: &str) -> Option<&Value> {
         let value = self.field(name)?.value.as_ref();
         value.filter(|value| !value.is_null())
     }
@@ -130,7 +131,7 @@ impl<'a> Arguments<'a> {
 
     /// An optional string.
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
-        self.value(name)?.as_str()
+        self.any(name)?.as_str()
     }
 
     /// A required string.
@@ -140,19 +141,14 @@ impl<'a> Arguments<'a> {
 
     /// An optional array.
     pub(crate) fn list(&self, name: &str) -> Option<&[Value]> {
-        self.value(name)?.as_array().map(Vec::as_slice)
-    }
-
-    /// An optional value of any type that the parameter allows.
-    pub(crate) fn any(&self, name: &str) -> Option<&Value> {
-        self.value(name)
+        self.any(name)?.as_array().map(Vec::as_slice)
     }
 
     /// A required array of strings.
     pub(crate) fn required_texts(&self, name: &str) -> Result<Vec<&str>, RpcError> {
         let not_a_text = |value: &Value| {
             let found = excerpt(&value.to_string());
-            RpcError::new(code::TYPE_ERROR, format!("{name}: {found} is not a string"))
+            RpcError::wrong_type(format!("{name}: {found} is not a string"))
         };
         self.list(name)
             .ok_or_else(|| absent(name))?
@@ -163,20 +159,17 @@ impl<'a> Arguments<'a> {
 
     /// An optional boolean.
     pub(crate) fn boolean(&self, name: &str) -> Option<bool> {
-        self.value(name)?.as_bool()
+        self.any(name)?.as_bool()
     }
 
     /// An optional integer that must fit in `T`.
     pub(crate) fn integer<T: TryFrom<i128>>(&self, name: &str) -> Result<Option<T>, RpcError> {
-        let Some(value) = self.value(name) else {
+        let Some(value) = self.any(name) else {
             return Ok(None);
         };
         let text = value.to_string();
         let number = i128::from_str(&text).map_err(|_| {
-            RpcError::new(
-                code::TYPE_ERROR,
-                format!("{name}: {} is not an integer", excerpt(&text)),
-            )
+            RpcError::wrong_type(format!("{name}: {} is not an integer", excerpt(&text)))
         })?;
         let in_range = T::try_from(number);
         in_range.map(Some).map_err(|_| {
@@ -191,7 +184,7 @@ impl<'a> Arguments<'a> {
 
     /// An optional object whose members are not declared in the method table.
     pub(crate) fn object(&self, name: &str) -> Option<&Map<String, Value>> {
-        self.value(name)?.as_object()
+        self.any(name)?.as_object()
     }
 
     /// A verbosity level; `false` and `true` mean 0 and 1.
@@ -210,7 +203,7 @@ impl<'a> Arguments<'a> {
 
     /// An optional amount.
     pub(crate) fn amount(&self, name: &str) -> Result<Option<Amount>, RpcError> {
-        self.value(name)
+        self.any(name)
             .map(|value| amount_of(name, value))
             .transpose()
     }
@@ -218,10 +211,9 @@ impl<'a> Arguments<'a> {
     /// A required amount greater than zero.
     pub(crate) fn positive_amount(&self, name: &str) -> Result<Amount, RpcError> {
         match self.amount(name)? {
-            Some(Amount::ZERO) => Err(RpcError::new(
-                code::TYPE_ERROR,
-                format!("Invalid {name}: must be at least 0.00000001"),
-            )),
+            Some(Amount::ZERO) => Err(RpcError::wrong_type(format!(
+                "Invalid {name}: must be at least 0.00000001"
+            ))),
             Some(amount) => Ok(amount),
             None => Err(absent(name)),
         }
@@ -246,10 +238,9 @@ impl<'a> Arguments<'a> {
     pub(crate) fn txid_in(name: &str, value: &Value) -> Result<Txid, RpcError> {
         match value.as_str() {
             Some(text) => hash(name, text),
-            None => Err(RpcError::new(
-                code::TYPE_ERROR,
-                format!("{name}: transaction id must be a string"),
-            )),
+            None => Err(RpcError::wrong_type(format!(
+                "{name}: transaction id must be a string"
+            ))),
         }
     }
 
@@ -257,10 +248,9 @@ impl<'a> Arguments<'a> {
     pub(crate) fn block_hash_in(name: &str, value: &Value) -> Result<BlockHash, RpcError> {
         match value.as_str() {
             Some(text) => hash(name, text),
-            None => Err(RpcError::new(
-                code::TYPE_ERROR,
-                format!("{name}: block hash must be a string"),
-            )),
+            None => Err(RpcError::wrong_type(format!(
+                "{name}: block hash must be a string"
+            ))),
         }
     }
 
@@ -393,10 +383,10 @@ fn check_types(params: &[Param], values: &[Value]) -> Result<(), RpcError> {
     if wrong.is_empty() {
         return Ok(());
     }
-    Err(RpcError::new(
-        code::TYPE_ERROR,
-        format!("Wrong type passed:\n{{\n{}\n}}", wrong.join(",\n")),
-    ))
+    Err(RpcError::wrong_type(format!(
+        "Wrong type passed:\n{{\n{}\n}}",
+        wrong.join(",\n")
+    )))
 }
 
 fn wrong_type(number: usize, Param { name, kind, .. }: &Param, value: &Value) -> String {
@@ -437,5 +427,5 @@ fn amount_error(name: &str, error: &AmountError) -> RpcError {
         }
         AmountError::TooManyDecimals(_) | AmountError::NotANumber(_) => "Invalid amount",
     };
-    RpcError::new(code::TYPE_ERROR, format!("{kind}: {name}: {error}"))
+    RpcError::wrong_type(format!("{kind}: {name}: {error}"))
 }

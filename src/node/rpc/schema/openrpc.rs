@@ -60,8 +60,8 @@ fn param(param: &Param) -> Value {
         "required": param.required,
         "schema": schema_of(param),
     });
-    if let (Some(alias), Some(fields)) = (param.alias, fields.as_object_mut()) {
-        fields.insert("x-alias".into(), json!(alias));
+    if let Some(alias) = param.alias {
+        fields["x-alias"] = json!(alias);
     }
     fields
 }

@@ -2,8 +2,10 @@
 //! bound its size.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+
+use quarry_core::util::sync::lock;
 
 #[derive(Debug, Default)]
 struct Calls {
@@ -12,6 +14,8 @@ struct Calls {
 }
 
 /// The RPC calls in flight. Clones share the same registry.
+///
+/// Poisoning is ignored because no code under the lock can panic.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ActiveCalls(Arc<Mutex<Calls>>);
 
@@ -24,7 +28,7 @@ pub(crate) struct ActiveCall {
 impl ActiveCalls {
     /// Registers the start of a call.
     pub(crate) fn enter(&self, method: &'static str) -> ActiveCall {
-        let mut calls = self.calls();
+        let mut calls = lock(&self.0);
         let number = calls.next;
         calls.next += 1;
         calls.running.insert(number, (method, Instant::now()));
@@ -36,21 +40,16 @@ impl ActiveCalls {
 
     /// The method name and elapsed time of each call, oldest first.
     pub(crate) fn list(&self) -> Vec<(&'static str, Duration)> {
-        let calls = self.calls();
+        let calls = lock(&self.0);
         let running = calls.running.values();
         running
             .map(|(method, begun)| (*method, begun.elapsed()))
             .collect()
     }
-
-    /// Poisoning is ignored because no code under the lock can panic.
-    fn calls(&self) -> MutexGuard<'_, Calls> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for ActiveCall {
     fn drop(&mut self) {
-        self.calls.calls().running.remove(&self.number);
+        lock(&self.calls.0).running.remove(&self.number);
     }
 }

@@ -88,16 +88,8 @@ pub(crate) struct RequestScope<'a> {
     pub(crate) budget: &'a Arc<ResponseBudget>,
 }
 
-/// The result of a successful call.
-#[derive(Clone)]
-enum Output {
-    Value(Value),
-    /// Pre-serialized JSON.
-    Text(String),
-}
-
-/// A request's protocol version, id and outcome.
-type Completed = (Version, Option<Value>, Result<Output, RpcError>);
+/// A request's protocol version, id and outcome: the result as JSON text, or the error.
+type Completed = (Version, Option<Value>, Result<String, RpcError>);
 
 impl RequestScope<'_> {
     fn call<'a>(&'a self, args: &'a Arguments<'a>) -> Call<'a> {
@@ -316,12 +308,10 @@ fn execute(scope: &RequestScope<'_>, requests: Vec<Request>) -> Vec<Completed> {
     let calls: Vec<Call<'_>> = calls.collect();
     let responses = method.map_or_else(Vec::new, |method| run(scope, method, &calls));
     let texts = calls.iter().map(|call| call.raw_json.take());
-    let outputs = responses.into_iter().zip(texts).map(|(response, text)| {
-        response.map(|value| match text {
-            Some(text) => Output::Text(text),
-            None => Output::Value(value),
-        })
-    });
+    let outputs = responses
+        .into_iter()
+        .zip(texts)
+        .map(|(response, text)| response.map(|value| text.unwrap_or_else(|| value.to_string())));
     let mut outputs = outputs.collect::<Vec<_>>().into_iter();
     let responses = bound.iter().map(|bound| match bound {
         Ok(_) => outputs.next().unwrap_or_else(|| Err(not_run())),
@@ -388,14 +378,14 @@ fn unknown(method: &str) -> RpcError {
 fn respond(
     version: Version,
     id: Option<Value>,
-    result: Result<Output, RpcError>,
+    result: Result<String, RpcError>,
 ) -> Option<String> {
     let id = id?;
     Some(match (version, result) {
         (Version::One, result) => version_one(&id, result),
         (Version::Two, Ok(output)) => {
             let end = format!(r#","id":{id}}}"#);
-            wrap_in_place(r#"{"jsonrpc":"2.0","result":"#, output.into_text(), &end)
+            wrap_in_place(r#"{"jsonrpc":"2.0","result":"#, output, &end)
         }
         (Version::Two, Err(error)) => {
             json!({ "jsonrpc": "2.0", "error": error.to_json(), "id": id }).to_string()
@@ -403,18 +393,9 @@ fn respond(
     })
 }
 
-impl Output {
-    fn into_text(self) -> String {
-        match self {
-            Self::Value(value) => value.to_string(),
-            Self::Text(text) => text,
-        }
-    }
-}
-
-fn version_one(id: &Value, result: Result<Output, RpcError>) -> String {
+fn version_one(id: &Value, result: Result<String, RpcError>) -> String {
     let (result, error) = match result {
-        Ok(result) => (result.into_text(), Value::Null),
+        Ok(result) => (result, Value::Null),
         Err(error) => ("null".to_owned(), error.to_json()),
     };
     let end = format!(r#","error":{error},"id":{id}}}"#);
@@ -458,7 +439,7 @@ mod tests {
         let count = requests.len();
         let run = |requests: Vec<Request>| {
             let completed = requests.into_iter().map(|Request { version, id, call }| {
-                let output = call.map(|_| Output::Value(json!("x".repeat(40))));
+                let output = call.map(|_| json!("x".repeat(40)).to_string());
                 (version, id, output)
             });
             completed.collect()

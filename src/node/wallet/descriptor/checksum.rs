@@ -69,12 +69,9 @@ pub(super) fn of(text: &str) -> Option<String> {
     state ^= 1;
     let character = |position: usize| {
         let value = (state >> (5 * (LEN - 1 - position))) & 31;
-        usize::try_from(value)
-            .ok()
-            .and_then(|value| OUTPUT.get(value))
-            .map(|byte| char::from(*byte))
+        char::from(OUTPUT[value as usize])
     };
-    (0..LEN).map(character).collect()
+    Some((0..LEN).map(character).collect())
 }
 
 #[cfg(test)]

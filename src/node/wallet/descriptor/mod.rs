@@ -21,6 +21,8 @@ use quarry_core::keys::{Address, PublicKey, SecretKey};
 use quarry_core::primitives::PubkeyHash;
 use zeroize::Zeroizing;
 
+use super::keychain::hd::fingerprint;
+
 /// A key origin (BIP380): the master key's fingerprint and the derivation path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct KeyOrigin {
@@ -50,6 +52,16 @@ enum Key {
     Hash(PubkeyHash),
     Single(Box<Single>),
     Extended(Box<Extended>),
+}
+
+impl Key {
+    fn single(origin: Option<KeyOrigin>, public: PublicKey, secret: Option<SecretKey>) -> Self {
+        Self::Single(Box::new(Single {
+            origin,
+            public,
+            secret,
+        }))
+    }
 }
 
 #[derive(Clone)]
@@ -135,24 +147,14 @@ const ADDRESS_IN_FILES: u8 = 0;
 impl Descriptor {
     /// Creates a `pkh` descriptor for a private key.
     pub(crate) fn of_secret(secret: SecretKey) -> Self {
-        Self {
-            key: Key::Single(Box::new(Single {
-                origin: None,
-                public: secret.public_key(),
-                secret: Some(secret),
-            })),
-        }
+        let key = Key::single(None, secret.public_key(), Some(secret));
+        Self { key }
     }
 
     /// Creates a `pkh` descriptor for a public key.
     pub(crate) fn of_public(public: PublicKey) -> Self {
-        Self {
-            key: Key::Single(Box::new(Single {
-                origin: None,
-                public,
-                secret: None,
-            })),
-        }
+        let key = Key::single(None, public, None);
+        Self { key }
     }
 
     /// Creates an `addr` descriptor for a public key hash.
@@ -245,7 +247,7 @@ impl Descriptor {
             Key::Single(single) => Some(DerivedKey {
                 public: single.public,
                 origin: single.origin.clone().unwrap_or_else(|| KeyOrigin {
-                    fingerprint: fingerprint(&single.public),
+                    fingerprint: fingerprint(&single.public.pubkey_hash()),
                     path: Vec::new(),
                 }),
             }),
@@ -294,11 +296,7 @@ impl Descriptor {
         match self.public_key(index) {
             None => self.to_text(spec),
             Some(key) => {
-                let key = Key::Single(Box::new(Single {
-                    origin: Some(key.origin),
-                    public: key.public,
-                    secret: None,
-                }));
+                let key = Key::single(Some(key.origin), key.public, None);
                 Self { key }.to_text(spec)
             }
         }
@@ -413,13 +411,8 @@ impl Extended {
 
     /// Returns the key at the end of `path`, which is the parent of a range's keys.
     fn parent(&self) -> Option<&XPub> {
-        let derive = || {
-            let mut key = self.public.clone();
-            for step in &self.path {
-                key = key.derive_child(ChildNumber(*step)).ok()?;
-            }
-            Some(key)
-        };
+        let child = |key: XPub, step: &u32| key.derive_child(ChildNumber(*step)).ok();
+        let derive = || self.path.iter().try_fold(self.public.clone(), child);
         self.parent.get_or_init(derive).as_ref()
     }
 
@@ -444,12 +437,6 @@ fn public_key(key: &XPub) -> Option<PublicKey> {
 fn child_key(parent: &XPub, index: u32) -> Option<PublicKey> {
     let number = ChildNumber::new(index, false).ok()?;
     public_key(&parent.derive_child(number).ok()?)
-}
-
-/// Returns the first four bytes of the key's hash (BIP32, "Key identifiers").
-fn fingerprint(public: &PublicKey) -> [u8; 4] {
-    let [a, b, c, d, ..] = public.pubkey_hash().to_bytes();
-    [a, b, c, d]
 }
 
 fn origin_text(origin: Option<&KeyOrigin>) -> String {

@@ -8,7 +8,7 @@ use quarry_core::keys::{Address, PublicKey, SecretKey};
 use quarry_core::primitives::Script;
 use quarry_core::util::input::trim;
 
-use super::{Descriptor, Extended, Key, KeyCache, KeyOrigin, Single, Versions, Wildcard, checksum};
+use super::{Descriptor, Extended, Key, KeyCache, KeyOrigin, Versions, Wildcard, checksum};
 
 /// Maximum length of an encoded key, because Base58 decoding takes quadratic time. An extended key
 /// has 111 characters.
@@ -185,18 +185,10 @@ fn key_expression(text: &str, versions: Versions) -> Result<Key, DescriptorError
     }
     if let Ok(bytes) = hex::decode(key) {
         let public = PublicKey::from_bytes(&bytes).map_err(|_| DescriptorError::Key)?;
-        return Ok(Key::Single(Box::new(Single {
-            origin,
-            public,
-            secret: None,
-        })));
+        return Ok(Key::single(origin, public, None));
     }
     let secret = SecretKey::from_wif(key, versions.wif).map_err(|_| DescriptorError::Key)?;
-    Ok(Key::Single(Box::new(Single {
-        origin,
-        public: secret.public_key(),
-        secret: Some(secret),
-    })))
+    Ok(Key::single(origin, secret.public_key(), Some(secret)))
 }
 
 fn parse_origin(text: &str) -> Result<KeyOrigin, DescriptorError> {

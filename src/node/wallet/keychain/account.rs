@@ -166,11 +166,7 @@ impl Account {
         }
         let mut next = [0_u32; 2];
         for address in &self.addresses {
-            let slot = if address.change {
-                &mut next[1]
-            } else {
-                &mut next[0]
-            };
+            let slot = &mut next[usize::from(address.change)];
             if address.index != *slot || address.index >= INDEX_END {
                 return Err(format!("address index {} is out of order", address.index));
             }

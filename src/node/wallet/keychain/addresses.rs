@@ -339,13 +339,9 @@ impl Wallet {
         let key = match location {
             AddressLocation::Phrase { account, address } => {
                 let account = self.file.accounts.get(account);
-                let record = account.and_then(|account| account.addresses.get(address));
-                match account.zip(record) {
-                    Some((account, record)) => {
-                        Some(unlocked.secret_key(account.coin_type, record)?)
-                    }
-                    None => None,
-                }
+                let found = account.and_then(|it| Some((it.coin_type, it.addresses.get(address)?)));
+                let key = found.map(|(coin_type, record)| unlocked.secret_key(coin_type, record));
+                key.transpose()?
             }
             AddressLocation::Import { import, index } => {
                 let record = self.file.imports.get(import);
@@ -355,10 +351,10 @@ impl Wallet {
         };
         match key.filter(|key| key.public_key().pubkey_hash() == *hash) {
             Some(key) => Ok(Some(key)),
-            None => Err(WalletError::Corrupt {
-                path: self.path.clone(),
-                what: format!("the key derived for public key hash {hash} does not match it"),
-            }),
+            None => Err(WalletError::corrupt(
+                &self.path,
+                format!("the key derived for public key hash {hash} does not match it"),
+            )),
         }
     }
 }
@@ -410,9 +406,7 @@ fn account<'a>(
             file.accounts.len() - 1
         }
     };
-    file.accounts
-        .get_mut(at)
-        .ok_or(WalletError::Derivation { coin_type })
+    Ok(&mut file.accounts[at])
 }
 
 /// Reveals each branch up to its last used address. Returns the number of addresses added.

@@ -13,6 +13,7 @@ use argon2::{Algorithm, Argon2, Block, Params, Version};
 use bip39::Mnemonic;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{Key, XChaCha20Poly1305, XNonce};
+use hex::FromHex;
 use quarry_core::util::input::{self, BOM};
 use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, Zeroizing};
@@ -189,11 +190,11 @@ impl EncryptedSecret {
     ) -> Result<Zeroizing<Vec<u8>>, WalletError> {
         let params = self.params()?;
         let parts = (
-            decode::<SALT_BYTES>(&self.kdf.salt),
-            decode::<NONCE_BYTES>(&self.nonce),
+            <[u8; SALT_BYTES]>::from_hex(&self.kdf.salt),
+            <[u8; NONCE_BYTES]>::from_hex(&self.nonce),
             hex::decode(&self.ciphertext),
         );
-        let (Some(salt), Some(nonce), Ok(ciphertext)) = parts else {
+        let (Ok(salt), Ok(nonce), Ok(ciphertext)) = parts else {
             return Err(WalletError::WrongPassphrase);
         };
         let key = derive_key(passphrase, params, &salt)?;
@@ -224,10 +225,10 @@ impl EncryptedSecret {
         if self.cipher != CIPHER_NAME {
             return Err("unknown cipher");
         }
-        if decode::<SALT_BYTES>(&self.kdf.salt).is_none() {
+        if <[u8; SALT_BYTES]>::from_hex(&self.kdf.salt).is_err() {
             return Err("the salt is not 16 bytes of hex");
         }
-        if decode::<NONCE_BYTES>(&self.nonce).is_none() {
+        if <[u8; NONCE_BYTES]>::from_hex(&self.nonce).is_err() {
             return Err("the nonce is not 24 bytes of hex");
         }
         match hex::decode(&self.ciphertext) {
@@ -276,12 +277,6 @@ pub(crate) fn decrypt_with_key(
             None
         }
     }
-}
-
-fn decode<const N: usize>(text: &str) -> Option<[u8; N]> {
-    let mut bytes = [0; N];
-    hex::decode_to_slice(text, &mut bytes).ok()?;
-    Some(bytes)
 }
 
 fn cipher(key: &Zeroizing<[u8; KEY_BYTES]>) -> XChaCha20Poly1305 {

@@ -103,10 +103,7 @@ impl Wallet {
         } else {
             None
         };
-        let unreadable = || WalletError::Corrupt {
-            path: self.path.clone(),
-            what: "a descriptor cannot be read".to_owned(),
-        };
+        let unreadable = || WalletError::corrupt(&self.path, "a descriptor cannot be read");
         let mut listed = Vec::new();
         let account = self.file.account(coin_type);
         for branch in Branch::ALL.into_iter().filter(|_| account.is_some()) {

@@ -25,9 +25,9 @@ impl Wallet {
             .as_ref()
             .ok_or(WalletError::NotEncrypted)?;
         let bytes = encrypted.decrypt(passphrase, &self.file.header())?;
-        let entropy = Entropy::from_bytes(bytes).ok_or_else(|| WalletError::Corrupt {
-            path: self.path.clone(),
-            what: "the decrypted entropy has an invalid length for BIP39".to_owned(),
+        let entropy = Entropy::from_bytes(bytes).ok_or_else(|| {
+            let what = "the decrypted entropy has an invalid length for BIP39";
+            WalletError::corrupt(&self.path, what)
         })?;
         let mut unlocked = Unlocked::new(entropy);
         unlocked.check(&self.file, &self.path, |hash| !self.checked.contains(hash))?;

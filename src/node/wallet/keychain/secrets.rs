@@ -1,6 +1,7 @@
 //! The secrets of an unlocked wallet, and how they are stored in and loaded from the wallet file.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::path::Path;
 
 use quarry_core::keys::SecretKey;
@@ -50,10 +51,8 @@ pub(crate) fn checked_plain_secret(
     let Some(phrase) = &file.phrase else {
         return Ok(None);
     };
-    let entropy = Entropy::from_phrase(&phrase.0).map_err(|error| WalletError::Corrupt {
-        path: path.to_owned(),
-        what: format!("invalid recovery phrase: {error}"),
-    })?;
+    let entropy = Entropy::from_phrase(&phrase.0)
+        .map_err(|error| WalletError::corrupt(path, format!("invalid recovery phrase: {error}")))?;
     let mut unlocked = Unlocked::new(entropy);
     unlocked.check(file, path, |_| false)?;
     Ok(Some(unlocked))
@@ -82,13 +81,10 @@ impl Unlocked {
 
     /// Returns a coin type's account key, deriving and caching it on first use.
     pub(crate) fn account(&mut self, coin_type: u32) -> Result<&AccountKey, WalletError> {
-        if !self.accounts.contains_key(&coin_type) {
-            let key = AccountKey::derive(&self.seed, coin_type)?;
-            self.accounts.insert(coin_type, key);
-        }
-        self.accounts
-            .get(&coin_type)
-            .ok_or(WalletError::Derivation { coin_type })
+        Ok(match self.accounts.entry(coin_type) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(slot) => slot.insert(AccountKey::derive(&self.seed, coin_type)?),
+        })
     }
 
     /// Derives the file's account keys, and verifies the wallet ID, the xpubs and the addresses
@@ -100,11 +96,8 @@ impl Unlocked {
         is_new: impl Fn(&PubkeyHash) -> bool,
     ) -> Result<(), WalletError> {
         if self.id()? != file.id {
-            let what = "the wallet ID does not match the seed".to_owned();
-            return Err(WalletError::Corrupt {
-                path: path.to_owned(),
-                what,
-            });
+            let what = "the wallet ID does not match the seed";
+            return Err(WalletError::corrupt(path, what));
         }
         for account in &file.accounts {
             self.account(account.coin_type)?;

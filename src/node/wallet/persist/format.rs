@@ -49,18 +49,12 @@ pub(crate) const VERSION: u32 = 4;
 const ENCRYPTION_VERSION: u32 = 1;
 
 /// A string that is zeroized on drop and redacted in `Debug` output.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub(crate) struct SecretText(pub(crate) Zeroizing<String>);
 
 impl fmt::Debug for SecretText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("(secret)")
-    }
-}
-
-impl PartialEq for SecretText {
-    fn eq(&self, other: &Self) -> bool {
-        self.0.as_str() == other.0.as_str()
     }
 }
 
@@ -95,7 +89,7 @@ pub(crate) struct WalletFile {
     /// One account per coin type, in order of first use.
     pub(crate) accounts: Vec<Account>,
     /// Whether the wallet has no private keys and only watches imported descriptors.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) watch_only: bool,
     /// Imported descriptors, in import order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -254,15 +248,12 @@ impl WalletFile {
 
     /// Parses and validates a wallet file. `path` is used only in errors.
     pub(crate) fn parse(bytes: &[u8], path: &Path) -> Result<Self, WalletError> {
-        let corrupt = |what: String| WalletError::Corrupt {
-            path: path.to_owned(),
-            what,
-        };
+        let corrupt = |what: &str| WalletError::corrupt(path, what);
         check_version(bytes, path)?;
         // serde's message may quote the input, which contains the phrase, so report only the
         // position.
         let file: Self = serde_json::from_slice(bytes).map_err(|error| {
-            corrupt(format!(
+            corrupt(&format!(
                 "invalid content at line {}, column {}",
                 error.line(),
                 error.column()
@@ -277,37 +268,35 @@ impl WalletFile {
             } else {
                 "checksum mismatch"
             };
-            return Err(corrupt(what.to_owned()));
+            return Err(corrupt(what));
         }
         match (&file.phrase, &file.encryption) {
             (None, None) if file.watch_only && file.accounts.is_empty() => {}
             (Some(_), None) if !file.watch_only => {}
             (None, Some(encrypted)) if !file.watch_only => {
-                encrypted
-                    .check_encoding()
-                    .map_err(|what| corrupt(what.to_owned()))?;
+                encrypted.check_encoding().map_err(corrupt)?;
                 encrypted.params()?;
             }
             _ => {
                 return Err(corrupt(
-                    "it must contain either a plaintext or an encrypted recovery phrase".to_owned(),
+                    "it must contain either a plaintext or an encrypted recovery phrase",
                 ));
             }
         }
         for import in &file.imports {
-            import.check().map_err(corrupt)?;
+            import.check().map_err(|what| corrupt(&what))?;
             if import.secret.is_some() == file.watch_only {
                 return Err(corrupt(
-                    "it mixes descriptors with and without private keys".to_owned(),
+                    "it mixes descriptors with and without private keys",
                 ));
             }
         }
         let mut coin_types = HashSet::new();
         let mut hashes = HashSet::new();
         for account in &file.accounts {
-            account.check().map_err(corrupt)?;
+            account.check().map_err(|what| corrupt(&what))?;
             if !coin_types.insert(account.coin_type) {
-                return Err(corrupt(format!(
+                return Err(corrupt(&format!(
                     "coin type {} is listed twice",
                     account.coin_type
                 )));
@@ -317,7 +306,7 @@ impl WalletFile {
                 .iter()
                 .all(|address| hashes.insert(address.hash))
             {
-                return Err(corrupt("an address is listed twice".to_owned()));
+                return Err(corrupt("an address is listed twice"));
             }
         }
         Ok(file)
@@ -352,13 +341,11 @@ impl WalletFile {
         for account in &self.accounts {
             let right = key_of(account.coin_type).map(AccountKey::public);
             if right.is_none() || right != account.public() || !account.derives(&is_new) {
-                return Err(WalletError::Corrupt {
-                    path: path.to_owned(),
-                    what: format!(
-                        "keys of coin type {} do not derive from the wallet's seed",
-                        account.coin_type
-                    ),
-                });
+                let what = format!(
+                    "keys of coin type {} do not derive from the wallet's seed",
+                    account.coin_type
+                );
+                return Err(WalletError::corrupt(path, what));
             }
         }
         Ok(())
@@ -389,10 +376,7 @@ fn check_version(bytes: &[u8], path: &Path) -> Result<(), WalletError> {
         format: String,
         version: u64,
     }
-    let corrupt = |what: &str| WalletError::Corrupt {
-        path: path.to_owned(),
-        what: what.to_owned(),
-    };
+    let corrupt = |what: &str| WalletError::corrupt(path, what);
     let probe: Probe = serde_json::from_slice(bytes)
         .map_err(|_| corrupt("it is not JSON with a format and a version"))?;
     if probe.format != FORMAT {
@@ -515,13 +499,4 @@ impl LockedCoinRecord {
             vout: self.vout,
         }
     }
-}
-
-/// Lets serde omit flags that have their default value.
-#[allow(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde passes a reference"
-)]
-pub(crate) fn is_false(value: &bool) -> bool {
-    !*value
 }

@@ -24,7 +24,6 @@ use quarry_core::primitives::{ChainId, Decode, Encode, PubkeyHash, Transaction, 
 use quarry_core::util::log;
 use serde::{Deserialize, Serialize};
 
-use super::format::is_false;
 use super::io::{self, WriteLock};
 use super::journal::{parse_line, write_line};
 use crate::wallet::error::WalletError;
@@ -42,7 +41,7 @@ pub(crate) struct Line {
     /// The transaction in hex.
     tx: String,
     seen: u64,
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     abandoned: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     conflicts: Vec<BlockConflict>,

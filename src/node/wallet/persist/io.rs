@@ -12,7 +12,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -55,7 +55,6 @@ impl FileStamp {
     /// Two files of equal length that reuse an inode within one timestamp tick have equal stamps,
     /// so writers must compare the content instead.
     pub(crate) fn of(path: &Path) -> Option<Self> {
-        use std::os::unix::fs::MetadataExt;
         let metadata = fs::symlink_metadata(path).ok()?;
         Some(Self {
             identity: (metadata.dev(), metadata.ino()),
@@ -129,9 +128,11 @@ pub(crate) fn open_checked(
 }
 
 fn read_bounded(file: &File, len: u64, path: &Path) -> Result<Zeroizing<Vec<u8>>, WalletError> {
-    let too_large = || WalletError::Corrupt {
-        path: path.to_owned(),
-        what: format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20),
+    let too_large = || {
+        WalletError::corrupt(
+            path,
+            format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20),
+        )
     };
     let capacity = usize::try_from(len.min(MAX_FILE_BYTES))
         .map_err(|_| too_large())?
@@ -287,7 +288,12 @@ pub(crate) fn create_parent_dir(path: &Path) -> Result<(), WalletError> {
 }
 
 fn open_lock_file(path: &Path) -> Result<File, WalletError> {
-    let created = owner_only(OpenOptions::new().read(true).write(true).create_new(true)).open(path);
+    let created = OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path);
     match created {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
         other => return other.map_err(|source| io_error("create", path, source)),
@@ -342,10 +348,6 @@ fn io_or_missing(action: &'static str, path: &Path, source: io::Error) -> Wallet
         };
     }
     io_error(action, path, source)
-}
-
-fn owner_only(options: &mut OpenOptions) -> &mut OpenOptions {
-    std::os::unix::fs::OpenOptionsExt::mode(options, 0o600)
 }
 
 /// Returns whether both refer to the same device and inode.

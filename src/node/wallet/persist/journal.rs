@@ -206,10 +206,7 @@ impl Journal {
     /// Fails if the file is accessible to other users, and on I/O errors.
     pub(crate) fn refresh(&mut self) -> Result<(), WalletError> {
         let on_disk = fs::symlink_metadata(&self.path).ok();
-        let known = match &self.file {
-            Some(file) => file.metadata().ok(),
-            None => None,
-        };
+        let known = self.file.as_ref().and_then(|file| file.metadata().ok());
         let is_same = match (&known, &on_disk) {
             (None, None) => return Ok(()),
             (Some(known), Some(on_disk)) => {

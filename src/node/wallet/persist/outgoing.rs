@@ -9,8 +9,6 @@ use std::collections::{BTreeMap, HashMap};
 use quarry_core::primitives::{ChainId, Decode, Encode, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
-use super::format::is_false;
-
 /// A transaction that the wallet sent, with its metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Outgoing {
@@ -60,7 +58,7 @@ pub(crate) struct OutgoingRecord {
     /// Unix time in seconds.
     pub(crate) time: u64,
     /// Whether the transaction was abandoned, which releases its inputs.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) abandoned: bool,
     /// The sender's comment.
     #[serde(default, skip_serializing_if = "String::is_empty")]

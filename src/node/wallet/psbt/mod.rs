@@ -8,7 +8,6 @@
 mod join;
 pub(crate) mod version2;
 
-use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
 
 use base64::Engine;
@@ -18,6 +17,7 @@ use bitcoin::bip32::{ChildNumber, DerivationPath, Fingerprint};
 use bitcoin::consensus::{Decodable, Encodable};
 use bitcoin::secp256k1;
 use bitcoin::transaction::Version;
+use itertools::Itertools;
 use quarry_core::keys::{self, PublicKey, SIGHASH_ALL, SecretKey, SighashCache};
 use quarry_core::primitives::{
     Amount, Decode, Encode, OutPoint, PubkeyHash, Script, Transaction, TxOut,
@@ -320,11 +320,7 @@ impl Psbt {
     /// # Errors
     /// [`PsbtError::Different`] if `signed` is a different transaction.
     pub(crate) fn finalize_as(&mut self, signed: &Transaction) -> Result<(), PsbtError> {
-        let mut bare = signed.clone();
-        for input in &mut bare.inputs {
-            input.script_sig = Script::default();
-        }
-        if bare != self.tx {
+        if without_signatures(signed.clone()) != self.tx {
             return Err(PsbtError::Different);
         }
         for (input, txin) in signed.inputs.iter().enumerate() {
@@ -434,17 +430,21 @@ fn source(key: &DerivedKey) -> Option<(secp256k1::PublicKey, (Fingerprint, Deriv
 /// Rejects duplicate inputs. They are invalid by consensus, and each would embed another copy of
 /// the previous transaction.
 fn check_inputs(tx: &Transaction) -> Result<(), PsbtError> {
-    let mut points = HashSet::new();
-    for input in &tx.inputs {
-        if !points.insert(input.previous_output) {
-            return Err(PsbtError::Repeated(input.previous_output));
-        }
-    }
-    Ok(())
+    let points = tx.inputs.iter().map(|input| input.previous_output);
+    let repeated = points.duplicates().next();
+    repeated.map_or(Ok(()), |point| Err(PsbtError::Repeated(point)))
 }
 
 fn output_at(tx: &Transaction, point: OutPoint) -> Option<&TxOut> {
     tx.outputs.get(usize::try_from(point.vout).ok()?)
+}
+
+/// Returns `tx` with empty input scripts.
+pub(crate) fn without_signatures(mut tx: Transaction) -> Transaction {
+    for input in &mut tx.inputs {
+        input.script_sig = Script::default();
+    }
+    tx
 }
 
 /// Converts to rust-bitcoin's type, field by field: serialized whole, a transaction without inputs

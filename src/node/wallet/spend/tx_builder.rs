@@ -341,8 +341,7 @@ pub(crate) fn sweep_amounts(
     fee_rate: FeeRate,
     ancestor_fee: Amount,
 ) -> Result<Vec<(PubkeyHash, Amount)>, PaymentError> {
-    let count = |length: usize| u64::try_from(length).unwrap_or(u64::MAX);
-    let fee = fee_rate.fee(tx_bytes(count(coins.len()), count(recipients.len()))?)?;
+    let fee = fee_rate.fee(tx_bytes(coins.len() as u64, recipients.len() as u64)?)?;
     let total = Amount::checked_sum(coins.iter().map(|coin| coin.coin.value));
     let total = total.ok_or(PaymentError::SumOverflow)?;
     let named = recipients.iter().filter_map(|(_, amount)| *amount);
@@ -354,12 +353,7 @@ pub(crate) fn sweep_amounts(
         needed,
     };
     let rest = total.checked_sub(needed).ok_or(short)?.units();
-    let sharers = count(
-        recipients
-            .iter()
-            .filter(|(_, amount)| amount.is_none())
-            .count(),
-    );
+    let sharers = recipients.iter().filter(|it| it.1.is_none()).count() as u64;
     let share = rest
         .checked_div(sharers)
         .ok_or(PaymentError::NoRecipients)?;

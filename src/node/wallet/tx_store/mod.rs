@@ -175,12 +175,12 @@ impl TxStore {
         }
     }
 
-    /// Records that a block at or below the store's tip double-spends an input of `txid`.
-    pub(crate) fn add_conflict(&mut self, txid: &Txid, conflict: BlockConflict) {
-        self.add_conflicts(txid, [conflict]);
-    }
-
-    fn add_conflicts(&mut self, txid: &Txid, conflicts: impl IntoIterator<Item = BlockConflict>) {
+    /// Records that a block at or below the store's tip double-spends inputs of `txid`.
+    pub(crate) fn add_conflicts(
+        &mut self,
+        txid: &Txid,
+        conflicts: impl IntoIterator<Item = BlockConflict>,
+    ) {
         let Some(mut entry) = self.take(txid) else {
             return;
         };

@@ -18,6 +18,7 @@ pub(crate) fn utxo_bytes(output: usize) -> i64 {
 }
 
 /// Statistics of one block.
+#[derive(Default)]
 pub(crate) struct BlockStats {
     fees: Vec<u64>,
     /// Fee rate (sat/vB) and size of each non-coinbase transaction.
@@ -35,16 +36,7 @@ pub(crate) struct BlockStats {
 impl BlockStats {
     /// Computes the statistics from a block and its undo data. `None` if the two do not match.
     pub(crate) fn of(block: &Block, spent: &[Coin]) -> Option<Self> {
-        let mut stats = Self {
-            fees: Vec::new(),
-            rates: Vec::new(),
-            sizes: Vec::new(),
-            total_out: 0,
-            inputs: 0,
-            outputs: 0,
-            utxo_increase: 0,
-            utxo_bytes: 0,
-        };
+        let mut stats = Self::default();
         let mut rest = spent;
         for tx in &block.transactions {
             stats.outputs += tx.outputs.len();
@@ -55,8 +47,7 @@ impl BlockStats {
             if tx.is_coinbase() {
                 continue;
             }
-            let (coins, after) = rest.split_at_checked(tx.inputs.len())?;
-            rest = after;
+            let coins = rest.split_off(..tx.inputs.len())?;
             for coin in coins {
                 let output = TxOut {
                     value: coin.value.into(),

@@ -184,7 +184,7 @@ fn getblockstats(call: &Call<'_>) -> RpcResult {
     for name in names {
         let Some(name) = name.as_str() else {
             let message = "stats: each statistic name must be a string";
-            return Err(RpcError::new(code::TYPE_ERROR, message));
+            return Err(RpcError::wrong_type(message));
         };
         let Some(value) = stats.get(name) else {
             let name = excerpt(name);
@@ -259,10 +259,7 @@ fn stats(
 fn getchaintxstats(call: &Call<'_>) -> RpcResult {
     let reader = &call.context.view();
     let tip = &reader.tip();
-    let last = match call.args.block_hash("blockhash")? {
-        None => tip.hash,
-        Some(hash) => hash,
-    };
+    let last = call.args.block_hash("blockhash")?.unwrap_or(tip.hash);
     let last = reader
         .header_info(&last)
         .ok_or_else(|| RpcError::not_found("Block not found"))?;
@@ -284,14 +281,14 @@ fn getchaintxstats(call: &Call<'_>) -> RpcResult {
         "window_final_block_height": last.height,
         "window_block_count": blocks,
     });
-    if let (Some(fields), true) = (fields.as_object_mut(), blocks > 0) {
+    if blocks > 0 {
         let seconds = i64::from(last.median_time_past) - i64::from(first.median_time_past);
         let count = total.saturating_sub(before);
-        fields.insert("window_interval".into(), json!(seconds));
-        fields.insert("window_tx_count".into(), json!(count));
+        fields["window_interval"] = json!(seconds);
+        fields["window_tx_count"] = json!(count);
         if let (Ok(seconds @ 1..), Ok(count)) = (u32::try_from(seconds), u32::try_from(count)) {
             let rate = f64::from(count) / f64::from(seconds);
-            fields.insert("txrate".into(), json!(rate));
+            fields["txrate"] = json!(rate);
         }
     }
     Ok(fields)

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use quarry_core::primitives::BlockHash;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::blocks::known_header;
-use crate::chain::{ChainReader, Tip, TipStatus};
+use crate::chain::{Tip, TipStatus};
 use crate::network::SyncProgress;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::core_types;
@@ -161,16 +161,13 @@ fn getblockhash(call: &Call<'_>) -> RpcResult {
 }
 
 fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
-    let view = call.context.view();
-    Ok(json!(chain_info(call, &view, &view.tip())))
-}
-
-fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> GetBlockchainInfo {
+    let reader = &call.context.view();
+    let tip = reader.tip();
     let best = reader.best_header();
     let network = call.context.network.as_ref();
     let sync = SyncProgress::with(network, reader);
     let share_of_headers = f64::from(tip.height + 1) / f64::from(best.height + 1);
-    GetBlockchainInfo {
+    Ok(json!(GetBlockchainInfo {
         chain: reader.spec().name.clone(),
         chainid: reader.spec().chain_id(),
         blocks: tip.height,
@@ -189,7 +186,7 @@ fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> GetBlockchain
         pruned: false,
         warnings: warnings(call.context),
         conditions: network.map_or_else(Vec::new, |it| it.conditions(reader)),
-    }
+    }))
 }
 
 fn getdifficulty(call: &Call<'_>) -> RpcResult {
@@ -207,16 +204,11 @@ fn getdeploymentinfo(call: &Call<'_>) -> RpcResult {
         }
     };
     let buried = json!({ "type": "buried", "active": true, "height": 0 });
-    let mut deployments: Map<String, Value> = ["bip34", "bip66", "bip65", "csv"]
-        .map(|name| (name.to_owned(), buried.clone()))
-        .into_iter()
-        .collect();
-    for never in ["segwit", "taproot"] {
-        deployments.insert(
-            never.to_owned(),
-            json!({ "type": "buried", "active": false }),
-        );
-    }
+    let never = json!({ "type": "buried", "active": false });
+    let deployments = json!({
+        "bip34": buried, "bip66": buried, "bip65": buried, "csv": buried,
+        "segwit": never, "taproot": never,
+    });
     Ok(json!({ "hash": hash, "height": height, "deployments": deployments }))
 }
 

@@ -3,18 +3,17 @@
 use std::collections::BTreeSet;
 
 use quarry_core::primitives::{
-    Amount, Coin, Decode, Encode, MerkleProof, OutPoint, Script, Transaction, TxOut, Txid,
+    Amount, Decode, Encode, MerkleProof, OutPoint, Script, Transaction, Txid,
 };
 use quarry_core::util::input::excerpt;
 use serde_json::{Map, Value, json};
 
 use super::utxo_digest::{SetDigest, SetHash};
-use crate::chain::Tip;
 use crate::mempool::Pool;
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::amount;
 use crate::rpc::json::core_types;
-use crate::rpc::results::{DecimalAmount, GetTxOut, ScriptPubKey};
+use crate::rpc::results::{DecimalAmount, GetTxOut};
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
@@ -105,36 +104,24 @@ fn gettxout(call: &Call<'_>) -> RpcResult {
     if spender.is_some() {
         return Ok(Value::Null);
     }
-    if let Some(output) = parent.as_ref().and_then(|tx| tx.outputs.get(vout as usize)) {
-        return Ok(mempool_output(call, tip, output));
-    }
-    let coin = db_read(reader.coins(&[outpoint]))?.into_iter().next();
-    Ok(match coin.flatten() {
-        Some(coin) => json!(GetTxOut {
-            bestblock: tip.hash,
-            confirmations: (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
-            value: DecimalAmount(coin.value),
-            script_pubkey: script_of(call, &coin),
-            coinbase: coin.is_coinbase,
-        }),
-        None => Value::Null,
-    })
-}
-
-fn mempool_output(call: &Call<'_>, tip: &Tip, output: &TxOut) -> Value {
-    let version = call.context.spec().address_version;
-    json!(GetTxOut {
+    let unconfirmed = parent.as_ref().and_then(|tx| tx.outputs.get(vout as usize));
+    let (confirmations, value, script, coinbase) = if let Some(output) = unconfirmed {
+        let value = output.value.check().unwrap_or(Amount::ZERO);
+        (0, value, output.script_pubkey.clone(), false)
+    } else if let Some(Some(coin)) = db_read(reader.coins(&[outpoint]))?.pop() {
+        let confirmations = (u64::from(tip.height) + 1).saturating_sub(coin.height.into());
+        let script = Script::p2pkh(&coin.pubkey_hash);
+        (confirmations, coin.value, script, coin.is_coinbase)
+    } else {
+        return Ok(Value::Null);
+    };
+    Ok(json!(GetTxOut {
         bestblock: tip.hash,
-        confirmations: 0,
-        value: DecimalAmount(output.value.check().unwrap_or(Amount::ZERO)),
-        script_pubkey: core_types::script_pubkey(&output.script_pubkey, version),
-        coinbase: false,
-    })
-}
-
-fn script_of(call: &Call<'_>, coin: &Coin) -> ScriptPubKey {
-    let version = call.context.spec().address_version;
-    core_types::script_pubkey(&Script::p2pkh(&coin.pubkey_hash), version)
+        confirmations,
+        value: DecimalAmount(value),
+        script_pubkey: core_types::script_pubkey(&script, reader.spec().address_version),
+        coinbase,
+    }))
 }
 
 fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult {

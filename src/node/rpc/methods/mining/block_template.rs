@@ -115,15 +115,12 @@ fn check_ready_to_mine(context: &RpcContext) -> Result<(), RpcError> {
 fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> RpcResult {
     let Some(Value::String(data)) = request.get("data") else {
         let message = "Missing data String key for proposal";
-        return Err(RpcError::new(code::TYPE_ERROR, message));
+        return Err(RpcError::wrong_type(message));
     };
-    let failed = |reason: &dyn std::fmt::Display| {
-        RpcError::new(
-            code::DESERIALIZATION_ERROR,
-            format!("Block decode failed ({reason})"),
-        )
-    };
-    let bytes = hex::decode(data.trim()).map_err(|error| failed(&error))?;
+    let bytes = hex::decode(data.trim()).map_err(|error| {
+        let message = format!("Block decode failed ({error})");
+        RpcError::new(code::DESERIALIZATION_ERROR, message)
+    })?;
     let block: Block = decode_prefix(&bytes, "Block decode failed")?;
     let is_empty = block.transactions.is_empty();
     let now = (call.context.clock)();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Number, Value, json};
 
 use crate::network::{AllowedPeer, ControlError, LinkRule, Shape};
-use crate::rpc::error::{RpcError, code};
+use crate::rpc::error::RpcError;
 use crate::rpc::results::LinkEntry;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 use quarry_core::util::input::excerpt;
@@ -84,10 +84,6 @@ fn invalid(error: ControlError) -> RpcError {
     RpcError::invalid_parameter(error.to_string())
 }
 
-fn wrong_type(message: &str) -> RpcError {
-    RpcError::new(code::TYPE_ERROR, message)
-}
-
 fn getallowedpeers(call: &Call<'_>) -> RpcResult {
     let controls = network(call)?.controls();
     Ok(json!(allowed_list(controls.allowed.as_deref())))
@@ -120,7 +116,7 @@ fn leaseallowedpeers(call: &Call<'_>) -> RpcResult {
 
 fn allowed_peer(entry: &Value) -> Result<AllowedPeer, RpcError> {
     let text = entry.as_str();
-    let text = text.ok_or_else(|| wrong_type("Each allowed peer must be a string"))?;
+    let text = text.ok_or_else(|| RpcError::wrong_type("Each allowed peer must be a string"))?;
     text.parse().map_err(invalid)
 }
 
@@ -156,13 +152,16 @@ fn setlinks(call: &Call<'_>) -> RpcResult {
 
 fn link_rule(entry: &Value) -> Result<LinkRule, RpcError> {
     let (Some(fields), Some(peer)) = (entry.as_object(), entry["peer"].as_str()) else {
-        return Err(wrong_type(
+        return Err(RpcError::wrong_type(
             "Each link must be an object whose peer is a peer ID or \"*\"",
         ));
     };
     let known = ["peer", "latency", "jitter", "bandwidth"];
     if let Some(key) = fields.keys().find(|key| !known.contains(&key.as_str())) {
-        return Err(wrong_type(&format!("Unexpected key {}", excerpt(key))));
+        return Err(RpcError::wrong_type(format!(
+            "Unexpected key {}",
+            excerpt(key)
+        )));
     }
     let number = |name: &str| match entry[name].as_f64() {
         Some(number) if number >= 0.0 => Ok(Some(number)),
@@ -170,7 +169,7 @@ fn link_rule(entry: &Value) -> Result<LinkRule, RpcError> {
             "{name} must not be negative"
         ))),
         None if entry[name].is_null() => Ok(None),
-        None => Err(wrong_type(&format!("{name} must be a number"))),
+        None => Err(RpcError::wrong_type(format!("{name} must be a number"))),
     };
     // The casts saturate, and the rule rejects values that large.
     let time = |ms: Option<f64>| Duration::from_nanos((ms.unwrap_or(0.0) * 1e6).round() as u64);

@@ -4,11 +4,11 @@ mod controls;
 mod node_info;
 pub(crate) mod peers;
 
-use std::collections::{BTreeMap, HashSet};
-use std::hash::Hash;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use itertools::Itertools;
 use quarry_core::primitives::Amount;
 use quarry_core::util::input::excerpt;
 use serde_json::{Value, json};
@@ -159,12 +159,13 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
         .map_or((0, 0), |status| (status.peers, status.inbound));
     let active = status.as_ref().is_some_and(|status| status.active);
     let reached = status.map_or_else(Vec::new, |status| {
-        deduplicated([status.external, status.listening].concat())
+        let all = status.external.into_iter().chain(status.listening);
+        all.unique().collect()
     });
     let sockets = reached.iter().filter_map(|address| socket(address));
     // TCP and QUIC may listen on the same port.
-    let local: Vec<LocalAddress> = deduplicated(sockets)
-        .into_iter()
+    let local: Vec<LocalAddress> = sockets
+        .unique()
         .map(|(address, port)| LocalAddress {
             address,
             port,
@@ -219,13 +220,6 @@ fn subversion() -> String {
     );
     let own = env!("CARGO_PKG_VERSION");
     format!("/Satoshi:{major}.{minor}.{build}/Quarry:{own}/")
-}
-
-/// Removes duplicates, keeping the first occurrence.
-fn deduplicated<T: Eq + Hash + Clone>(all: impl IntoIterator<Item = T>) -> Vec<T> {
-    let mut seen = HashSet::new();
-    let new = all.into_iter().filter(|one| seen.insert(one.clone()));
-    new.collect()
 }
 
 /// The IP address and port of a multiaddress such as `/ip4/10.0.0.7/tcp/7667`.
@@ -387,13 +381,9 @@ mod tests {
             "/ip4/203.0.113.5/tcp/7667",
             "/ip6/::1/tcp/7667",
         ];
-        assert_eq!(
-            deduplicated(reached),
-            [reached[0], reached[1], reached[2], reached[4]]
-        );
-        let sockets = deduplicated(reached.iter().filter_map(|address| socket(address)));
+        let sockets = reached.iter().filter_map(|address| socket(address));
         let rendered = sockets
-            .iter()
+            .unique()
             .map(|(address, port)| format!("{address} {port}"));
         assert_eq!(
             rendered.collect::<Vec<_>>(),

@@ -1,17 +1,17 @@
 //! Creating, decoding and combining raw transactions.
 
 use quarry_core::keys::SighashCache;
-use quarry_core::primitives::{Encode, OutPoint, Script, Transaction};
+use quarry_core::primitives::{Encode, OutPoint, Script};
 use serde_json::json;
 
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::core_types;
-use crate::rpc::json::core_types::TxView;
 use crate::rpc::json::raw_transaction::{
     INPUTS, ISWITNESS, LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble, check_size, decode,
     decode_unfunded, is_signed,
 };
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, required};
+use crate::wallet::psbt::without_signatures;
 use crate::wallet_service::spend;
 
 /// An example transaction with one input and one output.
@@ -66,14 +66,8 @@ fn createrawtransaction(call: &Call<'_>) -> RpcResult {
 
 fn decoderawtransaction(call: &Call<'_>) -> RpcResult {
     let tx = decode_unfunded(call.args.required_text("hexstring")?)?;
-    let rendered = TxView {
-        tx: &tx,
-        txid: tx.txid(),
-        spent: None,
-        with_prevouts: false,
-    };
     let version = call.context.spec().address_version;
-    Ok(json!(core_types::transaction(&rendered, version)))
+    Ok(json!(core_types::decoded(&tx, version)))
 }
 
 fn decodescript(call: &Call<'_>) -> RpcResult {
@@ -92,19 +86,19 @@ fn decodescript(call: &Call<'_>) -> RpcResult {
 fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
     let mut copies = Vec::new();
     for value in call.args.list("txs").unwrap_or_default() {
-        let text = value.as_str().ok_or_else(|| {
-            RpcError::new(
-                code::TYPE_ERROR,
-                "txs: each transaction must be a hex string",
-            )
-        })?;
+        let text = value
+            .as_str()
+            .ok_or_else(|| RpcError::wrong_type("txs: each transaction must be a hex string"))?;
         copies.push(decode(text)?);
     }
-    let Some(mut combined) = copies.first().map(unsigned) else {
+    let Some(mut combined) = copies.first().cloned().map(without_signatures) else {
         let message = "Missing transactions";
         return Err(RpcError::new(code::DESERIALIZATION_ERROR, message));
     };
-    if copies.iter().any(|copy| unsigned(copy) != combined) {
+    if copies
+        .iter()
+        .any(|copy| without_signatures(copy.clone()) != combined)
+    {
         return Err(RpcError::invalid_parameter(
             "Transactions must differ only in their signatures",
         ));
@@ -132,13 +126,4 @@ fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
         }
     }
     Ok(json!(hex::encode(combined.to_bytes())))
-}
-
-/// A copy of the transaction with empty scriptSigs.
-fn unsigned(tx: &Transaction) -> Transaction {
-    let mut bare = tx.clone();
-    for input in &mut bare.inputs {
-        input.script_sig = Script::default();
-    }
-    bare
 }

@@ -11,7 +11,7 @@ use crate::mempool::{Accepted, FeeRate, PackageResult, Policy, RejectError, TxSu
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::amount;
 use crate::rpc::results::{DecimalAmount, EffectiveFees, MempoolAcceptEntry};
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, required};
 
 pub(crate) static METHODS: &[Method] = &[
     Method {
@@ -37,12 +37,7 @@ pub(crate) static METHODS: &[Method] = &[
                 Kind::List,
                 "Hex-encoded signed transactions, parents before children",
             ),
-            optional(
-                "maxfeerate",
-                Kind::Amount,
-                "Reject transactions with a higher fee rate, in coins/kvB; 0 for no limit",
-            )
-            .with_default("0.1"),
+            MAX_FEE_RATE,
         ],
         description: "Tests whether the mempool would accept the transactions, without submitting them. Each may spend outputs of earlier ones.",
         result: "[{\"txid\": \"hex\", \"wtxid\": \"hex\", \"allowed\"?: true|false, \"vsize\"?: n, \"fees\"?: {...}, \"reject-reason\"?: \"str\", \"reject-details\"?: \"str\", \"package-error\"?: \"str\"}, ...] (array)",
@@ -178,7 +173,7 @@ fn offers(call: &Call<'_>, name: &str) -> Result<Vec<TxSubmission>, RpcError> {
     let decode = |value: &Value| {
         let Some(text) = value.as_str() else {
             let message = format!("{name}: each transaction must be a hex string");
-            return Err(RpcError::new(code::TYPE_ERROR, message));
+            return Err(RpcError::wrong_type(message));
         };
         let failed = || {
             let rendered = excerpt(text);

@@ -1,9 +1,9 @@
 //! Creating, combining and finalizing PSBTs (BIP174, BIP370), without a wallet.
 
-use quarry_core::primitives::{Encode, Script};
+use quarry_core::primitives::Encode;
 use serde_json::{Value, json};
 
-use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::error::{RpcError, db_read};
 use crate::rpc::json::raw_transaction::{
     INPUTS, ISWITNESS, LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble, check_size,
     decode_unfunded,
@@ -11,6 +11,7 @@ use crate::rpc::json::raw_transaction::{
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::psbt::version2::PsbtVersion;
+use crate::wallet::psbt::without_signatures;
 use crate::wallet::{InputState, Psbt};
 
 pub(crate) const JOINPSBTS: Method = Method {
@@ -181,9 +182,7 @@ fn createpsbt(call: &Call<'_>) -> RpcResult {
 fn converttopsbt(call: &Call<'_>) -> RpcResult {
     let mut tx = decode_unfunded(call.args.required_text("hexstring")?)?;
     if call.args.boolean("permitsigdata").unwrap_or(false) {
-        for input in &mut tx.inputs {
-            input.script_sig = Script::default();
-        }
+        tx = without_signatures(tx);
     }
     Ok(json!(
         Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()
@@ -228,7 +227,7 @@ fn combinepsbt(call: &Call<'_>) -> RpcResult {
     for value in list {
         let text = value
             .as_str()
-            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "txs: each PSBT must be a string"))?;
+            .ok_or_else(|| RpcError::wrong_type("txs: each PSBT must be a string"))?;
         let one = Psbt::parse(text)?;
         match &mut combined {
             Some(all) => all.combine(&one)?,

@@ -79,7 +79,7 @@ fn apply_descriptors(
     let objects = call.args.list("descriptors").unwrap_or_default();
     scan_objects::check_count(objects)?;
     fill_previous(call, psbt)?;
-    let owners = Owners::of(psbt);
+    let owners = owners(psbt);
     // Descriptors may share keys. Signing every input again for each duplicate could take minutes.
     let mut signed = HashSet::new();
     for object in objects {
@@ -109,10 +109,6 @@ fn apply_descriptors(
     Ok(())
 }
 
-/// A PSBT's inputs and outputs, indexed by public key hash.
-#[derive(Default)]
-struct Owners(HashMap<PubkeyHash, Owned>);
-
 /// The input and output indexes that belong to one key.
 #[derive(Default)]
 struct Owned {
@@ -120,25 +116,20 @@ struct Owned {
     outputs: Vec<usize>,
 }
 
-impl Owners {
-    fn of(psbt: &Psbt) -> Self {
-        let mut owners = Self::default();
-        for input in 0..psbt.transaction().inputs.len() {
-            if let Some((_, hash)) = psbt.coin(input) {
-                owners.0.entry(hash).or_default().inputs.push(input);
-            }
+/// A PSBT's inputs and outputs, indexed by public key hash.
+fn owners(psbt: &Psbt) -> HashMap<PubkeyHash, Owned> {
+    let mut owners = HashMap::<_, Owned>::new();
+    for input in 0..psbt.transaction().inputs.len() {
+        if let Some((_, hash)) = psbt.coin(input) {
+            owners.entry(hash).or_default().inputs.push(input);
         }
-        for (at, output) in psbt.transaction().outputs.iter().enumerate() {
-            if let Some(hash) = output.script_pubkey.as_p2pkh() {
-                owners.0.entry(hash).or_default().outputs.push(at);
-            }
+    }
+    for (at, output) in psbt.transaction().outputs.iter().enumerate() {
+        if let Some(hash) = output.script_pubkey.as_p2pkh() {
+            owners.entry(hash).or_default().outputs.push(at);
         }
-        owners
     }
-
-    fn get(&self, hash: &PubkeyHash) -> Option<&Owned> {
-        self.0.get(hash)
-    }
+    owners
 }
 
 impl Owned {

@@ -6,7 +6,6 @@ use serde_json::{Map, Value, json};
 use super::psbt::{PSBT, psbt_argument, states};
 use crate::rpc::json::amount::{amount, signed_amount};
 use crate::rpc::json::core_types;
-use crate::rpc::json::core_types::TxView;
 use crate::rpc::json::script_asm::asm;
 use crate::rpc::schema::method::{Call, Method, RpcResult};
 use crate::wallet::psbt::version2::{
@@ -44,15 +43,7 @@ fn shown_keys(keys: &[PsbtKey]) -> Value {
 fn decodepsbt(call: &Call<'_>) -> RpcResult {
     let psbt = psbt_argument(call)?;
     let version = call.context.spec().address_version;
-    let show = |tx: &Transaction| {
-        let rendered = TxView {
-            tx,
-            txid: tx.txid(),
-            spent: None,
-            with_prevouts: false,
-        };
-        json!(core_types::transaction(&rendered, version))
-    };
+    let show = |tx: &Transaction| json!(core_types::decoded(tx, version));
     let inputs = (0..psbt.transaction().inputs.len()).map(|at| {
         let input = psbt.input(at);
         let mut fields = Map::new();

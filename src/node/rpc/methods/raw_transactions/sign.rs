@@ -67,13 +67,13 @@ fn coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, R
         .collect();
     let mut coins = spend::previous_coins(&call.wallet_context(), &points)?;
     for value in call.args.list("prevtxs").unwrap_or_default() {
-        let fields = value.as_object().ok_or_else(|| {
-            RpcError::new(code::TYPE_ERROR, "prevtxs: each entry must be an object")
-        })?;
+        let fields = value
+            .as_object()
+            .ok_or_else(|| RpcError::wrong_type("prevtxs: each entry must be an object"))?;
         let needed = ["txid", "vout", "scriptPubKey"];
         if let Some(missing) = needed.iter().find(|name| !fields.contains_key(**name)) {
             let message = format!("Missing {missing}");
-            return Err(RpcError::new(code::TYPE_ERROR, message));
+            return Err(RpcError::wrong_type(message));
         }
         let point = outpoint(fields)?;
         let script = fields.get("scriptPubKey").and_then(Value::as_str);
@@ -163,9 +163,9 @@ fn signrawtransactionwithkey(call: &Call<'_>) -> RpcResult {
     let tx = decode(call.args.required_text("hexstring")?)?;
     let mut keys = HashMap::new();
     for value in call.args.list("privkeys").unwrap_or_default() {
-        let text = value.as_str().ok_or_else(|| {
-            RpcError::new(code::TYPE_ERROR, "privkeys: each key must be a string")
-        })?;
+        let text = value
+            .as_str()
+            .ok_or_else(|| RpcError::wrong_type("privkeys: each key must be a string"))?;
         let key = key_of(call, text)?;
         keys.insert(key.public_key().pubkey_hash(), key);
     }

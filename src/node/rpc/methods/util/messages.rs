@@ -2,11 +2,10 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quarry_core::keys::{Address, SecretKey, message_signer, sign_message};
-use quarry_core::util::input::trim;
+use quarry_core::keys::{SecretKey, message_signer, sign_message};
 use serde_json::{Value, json};
 
-use crate::rpc::error::{RpcError, code};
+use crate::rpc::error::RpcError;
 use crate::rpc::methods::raw_transactions::sign::key_of;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, required};
 
@@ -44,11 +43,10 @@ fn signmessagewithprivkey(call: &Call<'_>) -> RpcResult {
 }
 
 fn verifymessage(call: &Call<'_>) -> RpcResult {
-    let text = call.args.required_text("address")?;
     let version = call.context.spec().address_version;
-    let hash = Address::parse(trim(text), version)?.pubkey_hash();
+    let hash = call.args.required_address("address", version)?;
     let signature = STANDARD.decode(call.args.required_text("signature")?);
-    let malformed = || RpcError::new(code::TYPE_ERROR, "Malformed base64 encoding");
+    let malformed = || RpcError::wrong_type("Malformed base64 encoding");
     let signature = signature.map_err(|_| malformed())?;
     let message = call.args.required_text("message")?;
     let signer = <[u8; 65]>::try_from(signature)

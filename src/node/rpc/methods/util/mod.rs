@@ -20,15 +20,11 @@ pub(crate) const ESTIMATE_MODE: Param = optional(
 )
 .with_default(r#""unset""#);
 
-/// The descriptor and message signing methods.
-pub(crate) static KEY_METHODS: &[Method] = &[
+pub(crate) static METHODS: &[Method] = &[
     descriptors::DERIVEADDRESSES,
     descriptors::GETDESCRIPTORINFO,
     messages::SIGNMESSAGEWITHPRIVKEY,
     messages::VERIFYMESSAGE,
-];
-
-pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "estimatesmartfee",
         params: &[
@@ -114,7 +110,7 @@ fn setfeeestimate(call: &Call<'_>) -> RpcResult {
     let rate = call.args.any("fee_rate").map(sat_per_kvb).transpose();
     let rate = rate.map_err(|_| {
         let message = "Invalid fee_rate: expected sat/vB, not negative and with up to 3 decimals";
-        RpcError::new(code::TYPE_ERROR, message)
+        RpcError::wrong_type(message)
     })?;
     call.context.mempool.set_fixed_fee_estimate(rate);
     Ok(Value::Null)
@@ -127,7 +123,7 @@ pub(crate) fn sat_per_kvb(fee_rate: &Value) -> Result<u64, RpcError> {
     let units = amount_of("fee_rate", fee_rate)?.units();
     if !units.is_multiple_of(PARSED_PER_SAT_KVB) {
         let message = "Invalid amount: fee_rate is in sat/vB, with up to 3 decimals";
-        return Err(RpcError::new(code::TYPE_ERROR, message));
+        return Err(RpcError::wrong_type(message));
     }
     Ok(units / PARSED_PER_SAT_KVB)
 }

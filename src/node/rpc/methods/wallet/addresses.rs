@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, PubkeyHash, Script};
 use quarry_core::util::input::{excerpt, trim};
 use serde_json::{Map, Value, json};
@@ -10,11 +9,12 @@ use serde_json::{Map, Value, json};
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::amount;
+use crate::rpc::json::raw_transaction::listed_address;
 use crate::rpc::results::{DecimalAmount, GetAddressBalance};
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::{
-    self, AddressCoins, BalanceContext, Balances, Branch, Descriptor, OwnedAddress, TxStore,
-    Wallet, check_label,
+    self, AddressCoins, BalanceContext, Balances, Branch, OwnedAddress, TxStore, Wallet,
+    check_label,
 };
 use crate::wallet_service::OpenWallet;
 use crate::wallet_service::addresses::{draw, groupings, labelled};
@@ -22,13 +22,16 @@ use crate::wallet_service::addresses::{draw, groupings, labelled};
 /// The wildcard label, which cannot be assigned to an address.
 const ANY_LABEL: &str = "*";
 
+const ANY_ADDRESS: Param = required("address", Kind::Text, "Any address on this network");
+const ADDRESS_TYPE: Param = optional(
+    "address_type",
+    Kind::Text,
+    "Must be \"legacy\", the only address type on this chain",
+);
+
 pub(crate) const GETADDRESSBALANCE: Method = Method {
     name: "getaddressbalance",
-    params: &[required(
-        "address",
-        Kind::Text,
-        "Any address on this network",
-    )],
+    params: &[ANY_ADDRESS],
     description: "Quarry: returns the balance of any address. `balance` is the confirmed total; `pending` and `being_spent` are the amounts that mempool transactions add and spend; `transactions` counts the confirmed transactions that involve the address.",
     result: "{\"address\": \"str\", \"balance\": n, \"spendable\": n, \"immature\": n, \"pending\": n, \"being_spent\": n, \"transactions\": n} (object)",
     run: getaddressbalance,
@@ -42,11 +45,7 @@ pub(crate) const GETNEWADDRESS: Method = Method {
             Kind::Text,
             "The label for the address (default: empty)",
         ),
-        optional(
-            "address_type",
-            Kind::Text,
-            "Must be \"legacy\", the only address type on this chain",
-        ),
+        ADDRESS_TYPE,
     ],
     description: "Returns a new address for receiving payments.",
     result: "\"str\" (string) the address",
@@ -55,11 +54,7 @@ pub(crate) const GETNEWADDRESS: Method = Method {
 
 pub(crate) const GETRAWCHANGEADDRESS: Method = Method {
     name: "getrawchangeaddress",
-    params: &[optional(
-        "address_type",
-        Kind::Text,
-        "Must be \"legacy\", the only address type on this chain",
-    )],
+    params: &[ADDRESS_TYPE],
     description: "Returns a new change address, for use with raw transactions.",
     result: "\"str\" (string) the address",
     run: getrawchangeaddress,
@@ -79,11 +74,7 @@ pub(crate) const LISTADDRESSES: Method = Method {
 
 pub(crate) const GETADDRESSINFO: Method = Method {
     name: "getaddressinfo",
-    params: &[required(
-        "address",
-        Kind::Text,
-        "Any address on this network",
-    )],
+    params: &[ANY_ADDRESS],
     description: "Returns the wallet's information about an address.",
     result: "{\"address\": \"str\", \"scriptPubKey\": \"hex\", \"ismine\": true|false, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_desc\"?: \"str\", \"iswatchonly\": false, \"isscript\": false, \"iswitness\": false, \"pubkey\"?: \"hex\", \"iscompressed\"?: true, \"ischange\": true|false, \"timestamp\"?: n, \"hdkeypath\"?: \"str\", \"hdmasterfingerprint\"?: \"hex\", \"labels\": [\"str\", ...]} (object)",
     run: getaddressinfo,
@@ -229,7 +220,8 @@ fn getaddressinfo(call: &Call<'_>) -> RpcResult {
         put("isscript", json!(false));
         put("iswitness", json!(false));
         if let Some((descriptor, index)) = &descriptor {
-            put_descriptor(&mut fields, call, descriptor, *index);
+            put("desc", json!(descriptor.text_at(*index, spec)));
+            put("parent_desc", json!(descriptor.to_text(spec)));
             put_key(&mut fields, wallet, &hash);
         }
         let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
@@ -245,18 +237,6 @@ fn getaddressinfo(call: &Call<'_>) -> RpcResult {
         put("labels", label.into_iter().collect());
         Ok(Value::Object(fields))
     })
-}
-
-/// Adds the `desc` and `parent_desc` fields of an address.
-fn put_descriptor(
-    fields: &mut Map<String, Value>,
-    call: &Call<'_>,
-    descriptor: &Descriptor,
-    index: u32,
-) {
-    let spec = call.context.spec();
-    fields.insert("desc".into(), json!(descriptor.text_at(index, spec)));
-    fields.insert("parent_desc".into(), json!(descriptor.to_text(spec)));
 }
 
 fn put_key(fields: &mut Map<String, Value>, wallet: &Wallet, hash: &PubkeyHash) {
@@ -349,11 +329,8 @@ pub(crate) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>,
     let read = |value: &Value| {
         let text = value
             .as_str()
-            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "addresses must be strings"))?;
-        let address = Address::parse(trim(text), version);
-        address
-            .map(|address| address.pubkey_hash())
-            .map_err(|error| RpcError::invalid_address(text, &error))
+            .ok_or_else(|| RpcError::wrong_type("addresses must be strings"))?;
+        listed_address(text, version)
     };
     list.iter().map(read).collect()
 }
@@ -381,10 +358,7 @@ pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcE
             "data outputs are not supported on this chain",
         ));
     }
-    let address = Address::parse(trim(text), call.context.spec().address_version);
-    address
-        .map(|address| address.pubkey_hash())
-        .map_err(|error| RpcError::invalid_address(text, &error))
+    listed_address(text, call.context.spec().address_version)
 }
 
 /// Transactions from which on an address's balance is taken from a loaded wallet that has it.

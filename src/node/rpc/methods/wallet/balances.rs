@@ -156,9 +156,8 @@ fn lockunspent(call: &Call<'_>) -> RpcResult {
     let unlock = call.args.boolean("unlock").unwrap_or(false);
     let points = call.args.list("transactions").map(outpoints).transpose()?;
     let persistent = call.args.boolean("persistent").unwrap_or(false);
-    let chain = call.context.spec().chain_id();
     call.wallet()?.with_synced(|open| {
-        open.set_coin_locks(chain, points, unlock, persistent)?;
+        open.set_coin_locks(points, unlock, persistent)?;
         Ok(json!(true))
     })
 }

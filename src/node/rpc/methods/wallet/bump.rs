@@ -94,7 +94,7 @@ fn bumpfee(call: &Call<'_>) -> RpcResult {
         let request = bump_request(call)?;
         spend::check_unlocked(open)?;
         let (old, prepared) = replacement(call, open, &txid, &request)?;
-        let metadata = fee_bump::replacement_metadata(&call.wallet_context(), open, txid);
+        let metadata = fee_bump::replacement_metadata(open, txid);
         let signed = spend::send(&call.wallet_context(), open, prepared, metadata)?;
         Ok(json!({
             "txid": signed.txid,

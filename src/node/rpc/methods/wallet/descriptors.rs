@@ -125,7 +125,7 @@ fn parse_import(
     request: &Value,
     warnings: &mut Vec<&'static str>,
 ) -> Result<(Vec<Import>, Option<String>), RpcError> {
-    let wrong = |message: &str| RpcError::new(code::TYPE_ERROR, message);
+    let wrong = |message: &str| RpcError::wrong_type(message);
     let fields = request
         .as_object()
         .ok_or_else(|| wrong("each request must be an object"))?;
@@ -280,10 +280,7 @@ fn listdescriptors(call: &Call<'_>) -> RpcResult {
 pub(crate) fn outpoints(list: &[Value]) -> Result<Vec<OutPoint>, RpcError> {
     let object = |value: &Value| {
         let fields = value.as_object().ok_or_else(|| {
-            RpcError::new(
-                code::TYPE_ERROR,
-                "each outpoint must be an object with txid and vout",
-            )
+            RpcError::wrong_type("each outpoint must be an object with txid and vout")
         })?;
         outpoint(fields)
     };

@@ -11,7 +11,6 @@ use super::options::INCLUDE_WATCHONLY;
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::{amount, signed_amount};
 use crate::rpc::json::core_types;
-use crate::rpc::json::core_types::TxView;
 use crate::rpc::schema::method::{
     Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
 };
@@ -132,17 +131,10 @@ impl<'a, 'w> View<'a, 'w> {
         }
     }
 
-    fn label_of(&self, payee: &Payee) -> Option<&str> {
-        let wallet = &self.open.wallet;
-        let owned = self.open.address(&payee.hash);
-        let is_listed = owned.is_some_and(|owned| !owned.is_change());
-        wallet.label(&payee.hash).or(is_listed.then_some(""))
-    }
-
     /// Whether an output is change: part of an outgoing transaction, to an address that is not in
     /// the address book.
     fn is_change(&self, tx: &WalletTx, payee: &Payee) -> bool {
-        tx.is_outgoing() && self.label_of(payee).is_none()
+        tx.is_outgoing() && self.open.label(&payee.hash).is_none()
     }
 
     /// The history entries of a transaction, sends before receives as in Bitcoin Core. They lack
@@ -184,7 +176,7 @@ impl<'a, 'w> View<'a, 'w> {
         for payee in rendered.into_iter().filter(|_| is_viable) {
             if self
                 .label
-                .is_some_and(|wanted| self.label_of(payee).map(trim) != Some(wanted))
+                .is_some_and(|wanted| self.open.label(&payee.hash).map(trim) != Some(wanted))
             {
                 continue;
             }
@@ -236,7 +228,7 @@ impl<'a, 'w> View<'a, 'w> {
         put("address", json!(self.call.context.address(payee.hash)));
         put("category", json!(category));
         put("amount", Value::Null);
-        if let Some(label) = self.label_of(payee) {
+        if let Some(label) = self.open.label(&payee.hash) {
             put("label", json!(label));
         }
         put("vout", json!(payee.vout));
@@ -453,13 +445,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
             fields.insert("hex".into(), json!(hex::encode(whole.to_bytes())));
             if verbose {
                 let version = call.context.spec().address_version;
-                let rendered = TxView {
-                    tx: &whole,
-                    txid,
-                    spent: None,
-                    with_prevouts: false,
-                };
-                let mut decoded = json!(core_types::transaction(&rendered, version));
+                let mut decoded = json!(core_types::decoded(&whole, version));
                 for change in tx.credits.iter().filter(|it| open.is_change(&it.hash)) {
                     decoded["vout"][change.vout as usize]["ischange"] = json!(true);
                 }

@@ -272,7 +272,7 @@ fn solvable_hashes(
             _ => None,
         };
         let message = format!("solving_data: {name} must be an array of strings");
-        texts.ok_or_else(|| RpcError::new(code::TYPE_ERROR, message))
+        texts.ok_or_else(|| RpcError::wrong_type(message))
     };
     let mut hashes = HashSet::new();
     for text in texts("pubkeys")? {

@@ -368,8 +368,7 @@ pub(crate) fn recipients(
             }
         }
         _ => {
-            return Err(RpcError::new(
-                code::TYPE_ERROR,
+            return Err(RpcError::wrong_type(
                 "outputs must be an object or an array of objects",
             ));
         }

@@ -153,9 +153,6 @@ impl Found {
     }
 
     fn take_address(&mut self, open: &OpenWallet<'_>, hash: PubkeyHash) -> usize {
-        let owned = open.address(&hash);
-        let is_listed = owned.is_some_and(|owned| !owned.is_change());
-        let label = open.wallet.label(&hash).or(is_listed.then_some(""));
         let source = open.wallet.source_of(&hash);
         if let Some((source, _)) = source
             && !self.descriptors.contains_key(&source)
@@ -165,7 +162,7 @@ impl Found {
                 .extend(descriptor.map(|descriptor| (source, descriptor)));
         }
         self.hashes.push(hash);
-        self.labels.push(label.map(str::to_owned));
+        self.labels.push(open.label(&hash).map(str::to_owned));
         self.sources.push(source);
         self.hashes.len() - 1
     }

@@ -380,7 +380,7 @@ impl Model {
                 .iter()
                 .filter_map(|it| spends.get(it))
             {
-                store.add_conflict(&txid, *conflict);
+                store.add_conflicts(&txid, [*conflict]);
             }
         }
         store
