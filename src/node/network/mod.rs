@@ -50,7 +50,6 @@ mod testing;
 mod tests;
 mod timer;
 mod transport;
-mod wrapper;
 
 pub use condition::Condition;
 pub use config::{Config, Installation, LinkTimes};

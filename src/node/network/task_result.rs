@@ -89,27 +89,6 @@ pub(crate) enum TaskResult {
     ChainStopped(String),
 }
 
-/// The validation result reported to gossipsub, once per message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Relay {
-    /// Forward the message.
-    Accept,
-    /// Drop the message without a penalty.
-    Ignore,
-    /// Drop the message and penalize the sender.
-    Reject,
-}
-
-impl From<Relay> for MessageAcceptance {
-    fn from(relay: Relay) -> Self {
-        match relay {
-            Relay::Accept => Self::Accept,
-            Relay::Ignore => Self::Ignore,
-            Relay::Reject => Self::Reject,
-        }
-    }
-}
-
 /// The result of the relay checks on a block announcement.
 #[derive(Debug)]
 pub(crate) enum AnnouncementResult {
@@ -128,14 +107,11 @@ pub(crate) enum AnnouncementResult {
     },
     /// The parent is unknown: hold the message and request headers from the sender.
     UnknownParent { parent: BlockHash },
-    /// The block has too little work or is on an invalid chain: drop the message.
-    Stale,
-    /// The timestamp is too far in the future: drop the message.
-    Future,
+    /// The block has too little work, is on an invalid chain or is too far in the future, or
+    /// validation failed for a local reason: drop the message.
+    Ignored,
     /// The message is invalid: drop it and penalize the sender.
     Bad(Misbehavior),
-    /// Validation failed for a local reason.
-    OurFault,
 }
 
 /// The content of an announcement that has passed the relay checks.
@@ -149,13 +125,11 @@ pub(crate) enum Announced {
 
 impl AnnouncementResult {
     /// The result to report to gossipsub.
-    pub(crate) fn relay(&self) -> Relay {
+    pub(crate) fn relay(&self) -> MessageAcceptance {
         match self {
-            Self::NewBlock { .. } | Self::Known { .. } => Relay::Accept,
-            Self::UnknownParent { .. } | Self::Stale | Self::Future | Self::OurFault => {
-                Relay::Ignore
-            }
-            Self::Bad(_) => Relay::Reject,
+            Self::NewBlock { .. } | Self::Known { .. } => MessageAcceptance::Accept,
+            Self::UnknownParent { .. } | Self::Ignored => MessageAcceptance::Ignore,
+            Self::Bad(_) => MessageAcceptance::Reject,
         }
     }
 }
@@ -175,7 +149,7 @@ pub(crate) struct PageResult {
 /// The result of validating a transaction batch.
 #[derive(Debug)]
 pub(crate) struct BatchResult {
-    pub(crate) relay: Relay,
+    pub(crate) relay: MessageAcceptance,
     pub(crate) misbehavior: Option<Misbehavior>,
     /// Whether no transaction was rejected.
     pub(crate) is_complete: bool,

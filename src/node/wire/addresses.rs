@@ -7,19 +7,8 @@ use super::{
     error::WireError,
     fields::{check_count, check_limit},
     limits::{MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_PEER_ID_BYTES},
-    proto,
+    proto::{self, PeerAddress},
 };
-
-/// An advertised peer address.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PeerAddress {
-    /// The peer ID, as a multihash.
-    pub peer: Vec<u8>,
-    /// A binary multiaddr without the `/p2p` component.
-    pub address: Vec<u8>,
-    /// When the sender claims to have last seen the peer, in Unix seconds.
-    pub last_seen: u64,
-}
 
 pub(super) fn encode_request(most: u32) -> Vec<u8> {
     proto::AddressesRequest { most }.encode_to_vec()
@@ -30,13 +19,8 @@ pub(super) fn decode_request(bytes: &[u8]) -> Result<u32, WireError> {
 }
 
 pub(super) fn encode_response(list: &[PeerAddress]) -> Vec<u8> {
-    let addresses = list.iter().map(|one| proto::PeerAddress {
-        peer: one.peer.clone(),
-        address: one.address.clone(),
-        last_seen: one.last_seen,
-    });
     proto::AddressesResponse {
-        addresses: addresses.collect(),
+        addresses: list.to_vec(),
         rate_limited: false,
     }
     .encode_to_vec()
@@ -49,16 +33,11 @@ pub(super) fn decode_response(bytes: &[u8]) -> Result<Option<Vec<PeerAddress>>, 
     if message.rate_limited {
         return Ok(None);
     }
-    let addresses = message.addresses.into_iter().map(|one| {
+    for one in &message.addresses {
         check_limit("peer", one.peer.len(), MAX_PEER_ID_BYTES)?;
         check_limit("address", one.address.len(), MAX_ADDRESS_BYTES)?;
-        Ok(PeerAddress {
-            peer: one.peer,
-            address: one.address,
-            last_seen: one.last_seen,
-        })
-    });
-    addresses.collect::<Result<_, _>>().map(Some)
+    }
+    Ok(Some(message.addresses))
 }
 
 #[cfg(test)]

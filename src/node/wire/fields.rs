@@ -64,16 +64,23 @@ pub(super) fn split<T, const N: usize>(
     limit: usize,
     decode: fn([u8; N]) -> T,
 ) -> Result<Vec<T>, WireError> {
-    let (items, rest) = bytes.as_chunks::<N>();
-    check_limit(field, items.len(), limit)?;
-    if !rest.is_empty() {
-        return Err(WireError::Length {
+    check_limit(field, bytes.len() / N, limit)?;
+    Ok(chunks(field, bytes)?.iter().copied().map(decode).collect())
+}
+
+/// Divides a field into items of `N` bytes. Fails if the last one is incomplete.
+pub(super) fn chunks<'a, const N: usize>(
+    field: &'static str,
+    bytes: &'a [u8],
+) -> Result<&'a [[u8; N]], WireError> {
+    match bytes.as_chunks() {
+        (items, []) => Ok(items),
+        (_, rest) => Err(WireError::Length {
             field,
             expected: N,
             found: rest.len(),
-        });
+        }),
     }
-    Ok(items.iter().copied().map(decode).collect())
 }
 
 /// Deserializes a consensus type that must occupy all of `bytes`.

@@ -7,7 +7,7 @@ use quarry_core::primitives::{
 
 use super::{
     error::WireError,
-    fields::{check_count, check_limit, consensus},
+    fields::{check_count, check_limit, chunks, consensus, join},
     limits::{HEADER_BYTES, MAX_BATCH_TRANSACTIONS, MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK},
     proto,
 };
@@ -94,8 +94,7 @@ impl BlockGossip {
             Self::Compact(compact) => {
                 message.header = compact.header.to_array().to_vec();
                 message.coinbase = compact.coinbase.to_bytes();
-                let ids = compact.short_ids.iter();
-                message.short_ids = ids.flat_map(|id| id.to_bytes()).collect();
+                message.short_ids = join(&compact.short_ids, ShortId::to_bytes);
                 message.nonce = compact.nonce;
             }
             Self::Header(header) => message.header = header.to_array().to_vec(),
@@ -128,10 +127,7 @@ impl BlockGossip {
                 let ids = &message.short_ids;
                 let size = HEADER_BYTES + coinbase.len() + ids.len();
                 check_limit("compact block", size, MAX_COMPACT_BLOCK)?;
-                let (short_ids, rest) = ids.as_chunks::<SHORT_ID_LEN>();
-                if !rest.is_empty() {
-                    length("last short id", rest.len(), SHORT_ID_LEN)?;
-                }
+                let short_ids = chunks::<SHORT_ID_LEN>("last short id", ids)?;
                 Ok(Self::Compact(CompactBlock {
                     header: decode_header(header)?,
                     coinbase: consensus("coinbase", coinbase)?,
@@ -145,19 +141,14 @@ impl BlockGossip {
 }
 
 fn decode_header(bytes: &[u8]) -> Result<BlockHeader, WireError> {
-    length("header", bytes.len(), HEADER_BYTES)?;
-    consensus("header", bytes)
-}
-
-fn length(field: &'static str, found: usize, expected: usize) -> Result<(), WireError> {
-    if found == expected {
-        return Ok(());
+    if bytes.len() != HEADER_BYTES {
+        return Err(WireError::Length {
+            field: "header",
+            expected: HEADER_BYTES,
+            found: bytes.len(),
+        });
     }
-    Err(WireError::Length {
-        field,
-        expected,
-        found,
-    })
+    consensus("header", bytes)
 }
 
 /// Rejects `bytes` unless they are the canonical encoding of `message`.

@@ -23,7 +23,6 @@ mod proto;
 #[cfg(test)]
 mod tests;
 
-pub use addresses::PeerAddress;
 pub use block_transactions::BlockTransactionsRequest;
 pub(crate) use error::WireError;
 pub use gossip::{BlockGossip, CompactBlock, decode_transaction_batch, encode_transaction_batch};
@@ -31,3 +30,4 @@ pub use hinted_blocks::{HintedBlock, HintedBlocks};
 pub(crate) use mempool::{MempoolCursor, MempoolFilter};
 pub use mempool::{MempoolPage, MempoolRequest};
 pub use messages::{HeadersRequest, Protocol, Request, Response, Status};
+pub use proto::PeerAddress;

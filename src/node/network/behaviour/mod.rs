@@ -22,7 +22,7 @@ use super::peers::ConnectionGate;
 use super::req_resp::{Codec, Version, info};
 use super::transport::{self, Bandwidth, NetworkKey, Shaper};
 use super::{Config, NetworkError};
-use crate::network::relay::gossip::{self, InboundQuota, NoIpTracking, Topics};
+use crate::network::relay::gossip::{self, InboundQuota, Topics};
 use crate::wire::Protocol;
 
 /// All protocols of the node.
@@ -173,7 +173,7 @@ fn behaviour(config: &Config, chain: &ChainId, key: &Keypair) -> Result<Behaviou
         block_transactions: requests(chain, Protocol::BlockTransactions),
         mempool: requests(chain, Protocol::Mempool),
         addresses: requests(chain, Protocol::Addresses),
-        gossip: InboundQuota::new(NoIpTracking(gossip::build(&topics)?), topics),
+        gossip: InboundQuota::new(gossip::build(&topics)?, topics),
     })
 }
 

@@ -11,15 +11,15 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use libp2p::core::Endpoint;
+use libp2p::core::transport::PortUse;
 use libp2p::kad::store::MemoryStore;
 use libp2p::kad::{self};
 use libp2p::swarm::{
-    ConnectionId, DialError, DialFailure, FromSwarm, NetworkBehaviour, THandlerInEvent, ToSwarm,
+    ConnectionDenied, ConnectionId, DialError, DialFailure, FromSwarm, NetworkBehaviour, THandler,
+    THandlerInEvent, THandlerOutEvent, ToSwarm,
 };
 use libp2p::{Multiaddr, PeerId, StreamProtocol};
 use quarry_core::primitives::ChainId;
-
-use crate::network::wrapper::delegate_connections;
 
 /// Maximum duration of a query.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -126,7 +126,37 @@ impl NetworkBehaviour for Kademlia {
     type ConnectionHandler = <Inner as NetworkBehaviour>::ConnectionHandler;
     type ToSwarm = DiscoveredPeer;
 
-    delegate_connections!(inner);
+    fn handle_established_inbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: PeerId,
+        local: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        let inner = &mut self.inner;
+        inner.handle_established_inbound_connection(id, peer, local, remote)
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: PeerId,
+        address: &Multiaddr,
+        role: Endpoint,
+        port_use: PortUse,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        let inner = &mut self.inner;
+        inner.handle_established_outbound_connection(id, peer, address, role, port_use)
+    }
+
+    fn on_connection_handler_event(
+        &mut self,
+        peer: PeerId,
+        id: ConnectionId,
+        event: THandlerOutEvent<Self>,
+    ) {
+        self.inner.on_connection_handler_event(peer, id, event);
+    }
 
     fn on_swarm_event(&mut self, event: FromSwarm) {
         self.inner.on_swarm_event(event);

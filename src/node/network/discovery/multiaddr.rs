@@ -36,6 +36,12 @@ pub enum Route {
 }
 
 impl Route {
+    /// The route through a single address.
+    pub(crate) fn via(address: Multiaddr, peer: Option<PeerId>) -> Self {
+        let addresses = vec![address];
+        Self::Addresses { addresses, peer }
+    }
+
     /// The expected peer ID, if known.
     pub(crate) fn peer(&self) -> Option<PeerId> {
         match self {
@@ -72,10 +78,7 @@ impl Route {
             return Self::from_multiaddr(&address).map_err(String::from);
         }
         let default_port = || default_port.ok_or("the port is missing");
-        let at = |address| Self::Addresses {
-            addresses: vec![socket_address(address)],
-            peer: None,
-        };
+        let at = |address| Self::via(socket_address(address), None);
         if let Ok(address) = input.parse() {
             return Ok(at(address));
         }
@@ -131,10 +134,9 @@ impl Route {
             return Err("nothing may follow /p2p/<id>");
         }
         match host {
-            Some(Protocol::Ip4(_) | Protocol::Ip6(_)) => Ok(Self::Addresses {
-                addresses: vec![strip_peer_id(address)],
-                peer,
-            }),
+            Some(Protocol::Ip4(_) | Protocol::Ip6(_)) => {
+                Ok(Self::via(strip_peer_id(address), peer))
+            }
             Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)) if by_quic => {
                 Err("a DNS name must be followed by /tcp/<port>")
             }

@@ -127,7 +127,7 @@ pub(crate) struct BanEntry {
 }
 
 /// All bans, keyed by the string form of their target, as stored in the peers file.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Bans(BTreeMap<String, BanEntry>);
 

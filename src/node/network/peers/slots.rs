@@ -1,7 +1,8 @@
 //! Keeps outbound connection slots free.
 
-use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash};
+
+use itertools::Itertools;
 
 use crate::network::discovery::NetGroup;
 use crate::network::limits::MAX_OUTBOUND;
@@ -20,10 +21,7 @@ pub(crate) fn select_surplus<P: Copy + Hash>(
     salt: &impl BuildHasher,
     outbound: &[(P, NetGroup)],
 ) -> Option<P> {
-    let mut sizes: HashMap<NetGroup, usize> = HashMap::new();
-    for (_, group) in outbound {
-        *sizes.entry(*group).or_default() += 1;
-    }
+    let sizes = outbound.iter().counts_by(|(_, group)| *group);
     let local = sizes.get(&NetGroup::Local).copied().unwrap_or(0);
     let is_crowded = outbound.len() > enough && outbound.len() + SPARE > MAX_OUTBOUND as usize;
     if outbound.len() - local <= enough + SPARE && !is_crowded {

@@ -39,16 +39,11 @@ const MAX_RATE_LIMITED: u32 = 50;
 /// background tasks.
 #[derive(Default)]
 pub(crate) struct RequestServer {
-    requests: InboundRequests,
+    pub(crate) requests: InboundRequests,
     pub(crate) uploads: UploadBudget,
 }
 
 impl RequestServer {
-    /// Whether a request of a peer awaits its response.
-    pub(crate) fn has_open_requests(&self) -> bool {
-        !self.requests.is_empty()
-    }
-
     /// Starts serving an admitted request.
     pub(crate) fn serve(
         &mut self,
@@ -108,7 +103,7 @@ impl RequestServer {
     ) {
         let in_memory = in_memory_block(ctx, compact, &query);
         let peer = ctx.peers.get(&id);
-        let is_proven = peer.is_some_and(|peer| self.requests.is_proven(peer.key));
+        let is_proven = peer.is_some_and(|peer| self.requests.budget.is_proven(peer.key));
         let size = query.size(max_block_size(ctx), in_memory.as_deref(), is_proven);
         let address = peer.and_then(Peer::address);
         let group = address
@@ -128,7 +123,7 @@ impl RequestServer {
     pub(crate) fn serve_next(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
         let now = ctx.now();
         let connected = ctx.peers.iter().count();
-        while let Some(step) = self.requests.next(now, connected) {
+        while let Some(step) = self.requests.budget.next(now, connected) {
             match step {
                 BudgetAction::Build { ticket, bytes } => {
                     if let Some(queued) = self.requests.dequeue(now, ticket) {
@@ -191,11 +186,6 @@ impl RequestServer {
         });
     }
 
-    /// Records that a response of `bytes` was built. Returns false if its request has ended.
-    pub(crate) fn on_built(&mut self, now: Duration, ticket: Ticket, bytes: usize) -> bool {
-        self.requests.built(now, ticket, bytes)
-    }
-
     /// Disconnects a peer whose unread responses block other peers' requests. This is not
     /// penalized, because its link may just be slow.
     fn disconnect_stalled(&mut self, ctx: &mut Context, key: PeerKey) {
@@ -228,11 +218,6 @@ impl RequestServer {
             peer.serving = peer.serving.saturating_sub(1);
         }
         self.serve_next(ctx, compact);
-    }
-
-    /// Drops the deferred requests of a disconnected peer.
-    pub(crate) fn drop_deferred(&mut self, id: PeerId) {
-        self.requests.drop_deferred(id);
     }
 
     /// Cancels all requests of a peer that has disconnected or is being disconnected.

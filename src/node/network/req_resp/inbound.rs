@@ -7,7 +7,7 @@ use libp2p::PeerId;
 use libp2p::request_response::{InboundRequestId, ResponseChannel};
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, Txid};
 
-use super::budget::{BudgetAction, ResponseBudget, SizeRange, Ticket};
+use super::budget::{ResponseBudget, SizeRange, Ticket};
 use super::message::Version;
 use crate::network::discovery::NetGroup;
 use crate::network::sync::PeerKey;
@@ -121,7 +121,7 @@ struct OpenRequest {
 #[derive(Default)]
 pub(crate) struct InboundRequests {
     open: HashMap<(Protocol, InboundRequestId), OpenRequest>,
-    budget: ResponseBudget,
+    pub(crate) budget: ResponseBudget,
     queued: HashMap<Ticket, QueuedRequest>,
     deferred: Vec<DeferredRequest>,
 }
@@ -179,18 +179,8 @@ impl InboundRequests {
         true
     }
 
-    /// See [`ResponseBudget::is_proven`].
-    pub(crate) fn is_proven(&self, peer: PeerKey) -> bool {
-        self.budget.is_proven(peer)
-    }
-
-    /// See [`ResponseBudget::next`].
-    pub(crate) fn next(&mut self, now: Duration, peers: usize) -> Option<BudgetAction> {
-        self.budget.next(now, peers)
-    }
-
     /// Takes the request for a granted reservation, unless it was cancelled. If one is returned,
-    /// [`Self::built`] must follow.
+    /// [`ResponseBudget::built`] must follow.
     pub(crate) fn dequeue(&mut self, now: Duration, ticket: Ticket) -> Option<QueuedRequest> {
         let queued = self.queued.remove(&ticket);
         if queued.is_none() {
@@ -198,11 +188,6 @@ impl InboundRequests {
             self.budget.built(now, ticket, 0);
         }
         queued
-    }
-
-    /// See [`ResponseBudget::built`].
-    pub(crate) fn built(&mut self, now: Duration, ticket: Ticket, bytes: usize) -> bool {
-        self.budget.built(now, ticket, bytes)
     }
 
     /// Ends a request; `read` is whether the peer read the response. Returns the requesting peer if

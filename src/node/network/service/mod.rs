@@ -294,7 +294,7 @@ impl Service {
         self.dialing.dialer.ended(now, &id, peer.end(now));
         self.sync
             .handle(&mut self.ctx, SyncEvent::PeerGone { peer: key });
-        self.server.drop_deferred(id);
+        self.server.requests.drop_deferred(id);
         self.drive_compact(|machine, now| machine.remove_peer(now, key));
         self.apply_effects();
         self.mempool_sync.schedule.remove_peer(key);
@@ -572,7 +572,7 @@ impl Service {
                 channel,
                 response,
             } => {
-                if self.server.on_built(ctx.now(), ticket, bytes) {
+                if self.server.requests.budget.built(ctx.now(), ticket, bytes) {
                     if let Some(upload) = upload {
                         self.server.uploads.charge(upload, bytes);
                     }

@@ -66,7 +66,7 @@ impl Service {
             || !self.inbox.is_empty()
             || self.blocks.has_orphans()
             || ctx.has_open_requests()
-            || self.server.has_open_requests()
+            || !self.server.requests.is_empty()
             || self.sync.machine.is_syncing()
             || ctx.peers.iter().any(|(_, peer)| peer.status_due.is_some())
             || ctx.is_restricted() && self.dialing.dialer.lacks_given(|id| ctx.peers.contains(id))

@@ -7,13 +7,14 @@ use std::collections::HashMap;
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll};
 
 use futures::{AsyncRead, AsyncWrite, ready};
 use libp2p::PeerId;
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, SubstreamBox};
 use quarry_core::primitives::unix_now;
+use quarry_core::util::sync::lock;
 use serde::Serialize;
 
 /// Bytes transferred in each direction.
@@ -65,13 +66,13 @@ impl Bandwidth {
 
     /// Bytes transferred with `peer` since it was last fully disconnected; zero if not connected.
     pub(crate) fn of(&self, peer: &PeerId) -> ByteCounts {
-        let counter = self.lock().get(peer).and_then(Weak::upgrade);
+        let counter = lock(&self.peers).get(peer).and_then(Weak::upgrade);
         counter.map_or_else(ByteCounts::default, |counter| counter.read())
     }
 
     /// Wraps a connection so that its streams are counted.
     pub(crate) fn count(&self, peer: PeerId, connection: StreamMuxerBox) -> Counted {
-        let mut peers = self.lock();
+        let mut peers = lock(&self.peers);
         let known = peers.get(&peer).and_then(Weak::upgrade);
         let counter = known.unwrap_or_else(|| {
             // Prune disconnected peers, so that the connection limit bounds this map.
@@ -87,10 +88,6 @@ impl Bandwidth {
                 total: Arc::clone(&self.total),
             },
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<PeerId, Weak<Counter>>> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -289,6 +286,6 @@ mod tests {
         for _ in 0..1_000 {
             drop(bandwidth.count(PeerId::random(), StreamMuxerBox::new(Five)));
         }
-        assert_eq!(bandwidth.lock().len(), 1);
+        assert_eq!(lock(&bandwidth.peers).len(), 1);
     }
 }

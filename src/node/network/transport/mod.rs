@@ -2,7 +2,6 @@
 //! optional QUIC alongside. All connections pass through bandwidth accounting.
 
 mod bandwidth;
-mod close_timeout;
 mod failure;
 mod frames;
 mod go_away;
@@ -25,10 +24,8 @@ use libp2p::{PeerId, Transport as _, noise, quic, tcp};
 
 use super::NetworkError;
 use super::limits::{
-    CLOSE_TIMEOUT, CONNECT_TIMEOUT, QUIC_CONNECTION_BYTES, QUIC_STREAM_BYTES, QUIC_TIMEOUT,
-    YAMUX_STREAMS,
+    CONNECT_TIMEOUT, QUIC_CONNECTION_BYTES, QUIC_STREAM_BYTES, QUIC_TIMEOUT, YAMUX_STREAMS,
 };
-use close_timeout::CloseTimeout;
 use failure::TcpError;
 use muxer::Yamux;
 
@@ -79,10 +76,7 @@ pub(crate) fn build(
         .upgrade(upgrade::Version::V1Lazy)
         .authenticate(noise)
         .multiplex_ext(move |peer, _| Yamux::new(muxer, shaper.link(*peer)))
-        .map(|(peer, connection), _| {
-            let connection = CloseTimeout::new(connection, CLOSE_TIMEOUT);
-            (peer, StreamMuxerBox::new(connection))
-        })
+        .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)))
         .map_err(|error| {
             // Each of the three handshakes puts the errors of the layers below it on the left.
             let below_yamux = error.as_ref().left();

@@ -7,9 +7,11 @@
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use libp2p::pnet::{PnetConfig, PreSharedKey};
+use quarry_core::os::pod::is_read_only_mount;
 use quarry_core::util::format::shell_word;
 use quarry_core::util::input::read_stream;
 use zeroize::Zeroizing;
@@ -91,7 +93,11 @@ impl NetworkKey {
             return Err(NetworkKeyError::NotAFile(path.into()));
         }
         let file = File::open(path).map_err(failed)?;
-        check_mode(&file, path).map_err(failed)??;
+        let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o7777;
+        if mode & 0o077 != 0 && !is_read_only_mount(&file) {
+            let path = path.into();
+            return Err(NetworkKeyError::WrongMode { path, mode });
+        }
         let text = read_stream(file, MAX_FILE).map_err(failed)?;
         let mut lines = text.lines();
         for expected in HEAD.lines() {
@@ -154,19 +160,6 @@ pub fn create_network_key(path: &Path) -> Result<(), NetworkKeyError> {
     write().map_err(failed)
 }
 
-fn check_mode(file: &File, path: &Path) -> io::Result<Result<(), NetworkKeyError>> {
-    use std::os::unix::fs::PermissionsExt;
-    let mode = file.metadata()?.permissions().mode() & 0o7777;
-    Ok(match mode & 0o077 {
-        0 => Ok(()),
-        _ if quarry_core::os::pod::is_read_only_mount(file) => Ok(()),
-        _ => Err(NetworkKeyError::WrongMode {
-            path: path.into(),
-            mode,
-        }),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -219,7 +212,6 @@ mod tests {
     #[cfg(unix)]
     #[test]
     fn loose_permissions_are_rejected_also_behind_a_symlink() {
-        use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("network.key");
         create_network_key(&path).unwrap();

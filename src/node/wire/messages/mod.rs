@@ -4,17 +4,17 @@ use prost::Message;
 use quarry_core::primitives::{BlockHash, BlockHeader, ChainId, Transaction, Work};
 
 use super::{
-    addresses::{self, PeerAddress},
+    addresses,
     block_transactions::{self, BlockTransactionsRequest},
     error::WireError,
-    fields::{array32, check_count, check_limit, consensus, join, split},
+    fields::{array32, check_count, check_limit, chunks, consensus, join, split},
     hinted_blocks::{self, HintedBlocks},
     limits::{
         HEADER_BYTES, MAX_AGENT, MAX_BLOCK_TRANSACTIONS_REQUEST, MAX_BLOCKS, MAX_BLOCKS_RESPONSE,
         MAX_HEADERS, MAX_LOCATOR,
     },
     mempool::{self, MempoolPage, MempoolRequest},
-    proto,
+    proto::{self, PeerAddress},
 };
 
 /// A request-response protocol, which determines the protocol name and message size limits.
@@ -330,14 +330,7 @@ impl Response {
                     return Ok(Self::RateLimited);
                 }
                 check_limit("headers", message.headers.len() / HEADER_BYTES, MAX_HEADERS)?;
-                let (headers, rest) = message.headers.as_chunks::<HEADER_BYTES>();
-                if !rest.is_empty() {
-                    return Err(WireError::Length {
-                        field: "last header",
-                        expected: HEADER_BYTES,
-                        found: rest.len(),
-                    });
-                }
+                let headers = chunks::<HEADER_BYTES>("last header", &message.headers)?;
                 headers
                     .iter()
                     .map(|header| consensus("header", header))

@@ -11,8 +11,8 @@
 //!
 //! Times are Unix seconds. Timestamps from peers are capped.
 
+use std::collections::BTreeMap;
 use std::collections::hash_map::DefaultHasher;
-use std::collections::{BTreeMap, HashMap};
 use std::hash::{Hash, Hasher};
 use std::net::IpAddr;
 
@@ -59,9 +59,12 @@ const RETRY: u64 = 20;
 const PERMANENT_PEERS: usize = 16;
 
 /// A range of addresses that one operator may control, as Bitcoin Core's netgroup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
+)]
 pub(crate) enum NetGroup {
     /// All loopback, private and link-local addresses.
+    #[default]
     Local,
     /// An IPv4 /16.
     V4(u16),
@@ -108,8 +111,8 @@ fn in_scope(ip: IpAddr, address: &Multiaddr) -> bool {
 }
 
 /// An address book entry.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-struct Entry {
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Entry {
     /// Ordered from oldest to newest.
     addresses: Vec<Multiaddr>,
     last_seen: u64,
@@ -126,12 +129,8 @@ struct Entry {
     #[serde(default)]
     failures: u32,
     /// Netgroup of the peer that first advertised this entry.
-    #[serde(default = "local")]
+    #[serde(default)]
     source: NetGroup,
-}
-
-fn local() -> NetGroup {
-    NetGroup::Local
 }
 
 impl Entry {
@@ -214,13 +213,9 @@ impl AddressBook {
             self.evict_tried(group);
         }
         let entry = self.peers.entry(peer).or_insert_with(|| Entry {
-            addresses: Vec::new(),
             last_seen: now,
-            tried: now,
-            identified: false,
-            failed: 0,
-            failures: 0,
             source: group,
+            ..Entry::default()
         });
         entry.tried = now;
         entry.confirm(address, now);
@@ -339,11 +334,8 @@ impl AddressBook {
         let entry = Entry {
             addresses: vec![address.clone()],
             last_seen: seen,
-            tried: 0,
-            identified: false,
-            failed: 0,
-            failures: 0,
             source,
+            ..Entry::default()
         };
         self.peers.insert(peer, entry);
         true
@@ -351,11 +343,8 @@ impl AddressBook {
 
     /// Evicts the least recently seen new entry from the netgroup with the most new entries.
     fn evict_new(&mut self) -> bool {
-        let mut sizes: HashMap<NetGroup, usize> = HashMap::new();
         let new = || self.peers.iter().filter(|(_, entry)| entry.tried == 0);
-        for (_, entry) in new() {
-            *sizes.entry(entry.group()).or_default() += 1;
-        }
+        let sizes = new().counts_by(|(_, entry)| entry.group());
         let Some((largest, _)) = sizes.iter().max_by_key(|(group, size)| (**size, **group)) else {
             return false;
         };
@@ -489,17 +478,15 @@ impl AddressBook {
     /// Converts to the stored format.
     pub(crate) fn to_file(&self) -> FilePeers {
         let peers = self.peers.iter();
-        FilePeers(
-            peers
-                .map(|(id, entry)| (id.to_string(), entry.clone()))
-                .collect(),
-        )
+        peers
+            .map(|(id, entry)| (id.to_string(), entry.clone()))
+            .collect()
     }
 
     /// Converts from the stored format, dropping entries that are invalid or over the limits.
     pub(crate) fn from_file(file: FilePeers) -> Self {
         let mut table = Self::default();
-        for (id, mut entry) in file.0 {
+        for (id, mut entry) in file {
             entry.addresses.truncate(MAX_PER_PEER);
             entry.addresses.retain(is_dialable);
             if let Ok(id) = id.parse()
@@ -514,15 +501,7 @@ impl AddressBook {
 }
 
 /// The stored format of the address book, keyed by peer ID.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(transparent)]
-pub(crate) struct FilePeers(BTreeMap<String, Entry>);
-
-impl FilePeers {
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-}
+pub(crate) type FilePeers = BTreeMap<String, Entry>;
 
 /// Selects up to `max` entries round-robin over netgroups, in an order determined by `salt`. If all
 /// addresses are private, there is one group and this is a plain random sample.

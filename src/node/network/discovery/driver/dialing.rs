@@ -416,10 +416,7 @@ impl DialManager {
             if is_ours || is_quic(&address) || discovery.own_addresses.is_self(&address) {
                 continue;
             }
-            let route = Route::Addresses {
-                addresses: vec![address],
-                peer: None,
-            };
+            let route = Route::via(address, None);
             self.dialer.add(Source::OneShot, route, now);
         }
     }

@@ -41,16 +41,6 @@ impl File {
     }
 }
 
-/// A borrowing version of [`File`], for serialization.
-#[derive(Debug, Serialize)]
-struct FileToWrite<'a> {
-    version: u32,
-    peers: FilePeers,
-    anchors: &'a [String],
-    bans: &'a Bans,
-    has_had_peers: bool,
-}
-
 /// The contents of the peers file, with a flag for unsaved changes.
 #[derive(Debug)]
 pub(crate) struct PeerStore {
@@ -180,11 +170,11 @@ impl PeerStore {
         if !std::mem::take(&mut self.changed) {
             return None;
         }
-        let file = FileToWrite {
+        let file = File {
             version: 1,
             peers: self.table.to_file(),
-            anchors: &self.anchors,
-            bans: &self.bans,
+            anchors: self.anchors.clone(),
+            bans: self.bans.clone(),
             has_had_peers: self.has_had_peers,
         };
         let content = serde_json::to_vec_pretty(&file).ok()?;

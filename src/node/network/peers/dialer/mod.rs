@@ -107,11 +107,7 @@ impl Dialer {
             .count()
             < MAX_PROBES
         {
-            let route = Route::Addresses {
-                addresses: vec![address],
-                peer: None,
-            };
-            self.add(Source::Advertised, route, now);
+            self.add(Source::Advertised, Route::via(address, None), now);
         }
     }
 
@@ -232,11 +228,7 @@ impl Dialer {
                 if *p == Some(peer))
             });
         let Some(target) = known else {
-            let route = Route::Addresses {
-                addresses: vec![address],
-                peer: Some(peer),
-            };
-            self.add(source, route, when);
+            self.add(source, Route::via(address, Some(peer)), when);
             return;
         };
         target.source = target.source.min(source);

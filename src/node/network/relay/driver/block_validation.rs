@@ -44,7 +44,7 @@ pub(super) fn check_announcement(
     }
     let reader = chain.reader();
     if !snapshots.should_relay(reader, &header) {
-        return AnnouncementResult::Stale;
+        return AnnouncementResult::Ignored;
     }
     let (hash, bytes) = (header.hash(), data.len());
     // The header may be known without the block.
@@ -66,16 +66,17 @@ pub(super) fn check_announcement(
 fn announcement_result(error: &SubmitError, header: &BlockHeader) -> AnnouncementResult {
     match error {
         SubmitError::Invalid(_) => AnnouncementResult::Bad(Misbehavior::InvalidHeader),
-        // The header itself is valid, so the relaying peer may be honest.
-        SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => AnnouncementResult::Stale,
         SubmitError::UnknownParent(_) => AnnouncementResult::UnknownParent {
             parent: header.prev_block,
         },
-        SubmitError::Future { .. } => AnnouncementResult::Future,
-        SubmitError::Mutated(_)
+        // On an invalid chain, the header itself is valid, so the relaying peer may be honest.
+        SubmitError::KnownInvalid(_)
+        | SubmitError::InvalidParent(_)
+        | SubmitError::Future { .. }
+        | SubmitError::Mutated(_)
         | SubmitError::UnknownBlock(_)
         | SubmitError::Stopped
-        | SubmitError::Storage(_) => AnnouncementResult::OurFault,
+        | SubmitError::Storage(_) => AnnouncementResult::Ignored,
     }
 }
 

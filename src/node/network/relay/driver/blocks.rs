@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::PeerId;
-use libp2p::gossipsub::{MessageId, PublishError};
+use libp2p::gossipsub::{MessageAcceptance, MessageId, PublishError};
 use quarry_core::consensus::CheckedBlock;
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode};
 use quarry_core::util::{TokenBucket, log};
@@ -23,7 +23,7 @@ use crate::network::relay::gossip::{
 };
 use crate::network::sync::driver::{SnapshotSource, SyncDriver, chain_up_to, exceeds_tip_work};
 use crate::network::sync::{BlockValidationResult, ChainSnapshot, PeerStatus, SyncEvent};
-use crate::network::task_result::{Announced, AnnouncementResult, Relay};
+use crate::network::task_result::{Announced, AnnouncementResult};
 use crate::wire::BlockGossip;
 use crate::wire::limits::MAX_GOSSIP_BLOCK;
 
@@ -169,9 +169,9 @@ impl BlockRelay {
         let relay = if is_first {
             outcome.relay()
         } else {
-            Relay::Ignore
+            MessageAcceptance::Ignore
         };
-        if relay == Relay::Ignore {
+        if relay == MessageAcceptance::Ignore {
             count_ignored(ctx, source);
         }
         let is_relayed = report(ctx, &id, source, relay);
@@ -186,10 +186,9 @@ impl BlockRelay {
                 note_has(ctx, Some(source), chain_up_to(ctx.chain.reader(), &hash));
             }
             AnnouncementResult::Bad(misbehavior) => ctx.penalize(source, misbehavior),
-            AnnouncementResult::UnknownParent { .. }
-            | AnnouncementResult::Stale
-            | AnnouncementResult::Future
-            | AnnouncementResult::OurFault => ctx.schedule_status(&source, STATUS_DELAY),
+            AnnouncementResult::UnknownParent { .. } | AnnouncementResult::Ignored => {
+                ctx.schedule_status(&source, STATUS_DELAY)
+            }
         }
     }
 

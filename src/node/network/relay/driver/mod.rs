@@ -14,14 +14,13 @@ use std::time::Duration;
 pub(crate) use blocks::BlockRelay;
 pub(crate) use compact::CompactDriver;
 use libp2p::PeerId;
-use libp2p::gossipsub::{Event, MessageId};
+use libp2p::gossipsub::{Event, MessageAcceptance, MessageId};
 use quarry_core::util::log;
 pub(crate) use transactions::TransactionRelay;
 
 use crate::network::context::Context;
 use crate::network::limits::ignored_quota;
 use crate::network::relay::gossip::{Inbox, Incoming, Kind};
-use crate::network::task_result::Relay;
 
 /// Each message gets exactly one [`report`]: without validation if we are overloaded, which is not
 /// penalized, and otherwise after it.
@@ -68,18 +67,19 @@ pub(crate) fn on_event(ctx: &mut Context, inbox: &mut Inbox, event: Event) {
 /// Drops a message without a penalty.
 fn ignore(ctx: &mut Context, id: &MessageId, source: PeerId) {
     count_ignored(ctx, source);
-    report(ctx, id, source, Relay::Ignore);
+    report(ctx, id, source, MessageAcceptance::Ignore);
 }
 
 /// Reports a validation result to gossipsub. Returns whether the message is forwarded;
 /// gossipsub forgets a message whose validation takes more than eight seconds.
 ///
 /// # Security
-/// [`Relay::Reject`] penalizes every peer that sent the message, so use it only for messages
-/// that no honest peer forwards.
-fn report(ctx: &mut Context, id: &MessageId, source: PeerId, relay: Relay) -> bool {
+/// [`MessageAcceptance::Reject`] penalizes every peer that sent the message, so use it only for
+/// messages that no honest peer forwards.
+fn report(ctx: &mut Context, id: &MessageId, source: PeerId, relay: MessageAcceptance) -> bool {
     let gossip = &mut ctx.swarm.behaviour_mut().gossip;
-    gossip.report_message_validation_result(id, &source, relay.into()) && relay == Relay::Accept
+    gossip.report_message_validation_result(id, &source, relay)
+        && relay == MessageAcceptance::Accept
 }
 
 /// Counts an ignored message, and disconnects a peer that exceeds its quota, because gossipsub

@@ -10,7 +10,7 @@ use futures::stream::FuturesOrdered;
 use futures::{FutureExt, StreamExt};
 use hashlink::LinkedHashMap;
 use libp2p::PeerId;
-use libp2p::gossipsub::{MessageId, PublishError};
+use libp2p::gossipsub::{MessageAcceptance, MessageId, PublishError};
 use quarry_core::primitives::{Transaction, Txid};
 use quarry_core::util::{TokenBucket, log};
 use tokio::task::coop::unconstrained;
@@ -20,7 +20,7 @@ use crate::network::context::{Context, Effect};
 use crate::network::limits::{MAX_TRANSACTION_BYTES, MIN_BATCH_COST, MinRate, ignored_quota};
 use crate::network::relay::gossip::{Batch, Incoming, Outbox, ValidationQuota};
 use crate::network::sync::PeerKey;
-use crate::network::task_result::{BatchResult, Relay, TaskResult};
+use crate::network::task_result::{BatchResult, TaskResult};
 use crate::network::timer::Timer;
 use crate::wire::encode_transaction_batch;
 
@@ -108,7 +108,7 @@ impl TransactionRelay {
     pub(crate) fn on_batch_validated(&mut self, ctx: &mut Context, batch: Validated) {
         let (now, source, result) = (ctx.now(), batch.source, batch.result);
         self.quota.end(Some(source), batch.bytes);
-        if result.relay == Relay::Ignore && result.new.is_empty() {
+        if result.relay == MessageAcceptance::Ignore && result.new.is_empty() {
             count_ignored(ctx, source);
         }
         if let Some(misbehavior) = result.misbehavior {
@@ -116,7 +116,7 @@ impl TransactionRelay {
         } else if !result.is_complete {
             ctx.emit(Effect::TransactionsDropped(source));
         }
-        if result.relay == Relay::Accept
+        if result.relay == MessageAcceptance::Accept
             && let Some(peer) = ctx.peers.get_mut(&source)
         {
             peer.transactions_at = Some(now);
@@ -128,7 +128,7 @@ impl TransactionRelay {
         // Beyond this rate, the transactions of all peers share our own, larger batches.
         let has_quota = result.new.is_empty() || self.relayed.try_acquire(now, 1);
         let relay = match result.relay {
-            Relay::Accept if !has_quota => Relay::Ignore,
+            MessageAcceptance::Accept if !has_quota => MessageAcceptance::Ignore,
             relay => relay,
         };
         if report(ctx, &batch.id, source, relay) {

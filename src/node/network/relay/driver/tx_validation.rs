@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use libp2p::PeerId;
+use libp2p::gossipsub::MessageAcceptance;
 use quarry_core::primitives::{BlockHash, Transaction};
 use quarry_core::util::log;
 
 use crate::mempool::{Accepted, MempoolHandle, RejectError, TxSource};
 use crate::network::peers::Misbehavior;
 use crate::network::relay::Rejection;
-use crate::network::task_result::{BatchResult, PageResult, Relay};
+use crate::network::task_result::{BatchResult, PageResult};
 use crate::wire::{MempoolPage, decode_transaction_batch};
 
 /// Greatest age, in seconds, at which a downloaded transaction is gossiped. Gossip carries no age, so
@@ -38,7 +39,7 @@ pub(super) async fn validate_batch(
         Err(error) => {
             log::debug!(%error, "malformed transaction gossip");
             BatchResult {
-                relay: Relay::Reject,
+                relay: MessageAcceptance::Reject,
                 misbehavior: Some(Misbehavior::BadGossip),
                 is_complete: false,
                 orphans: Vec::new(),
@@ -124,9 +125,9 @@ fn batch_result(
         }
     }
     let relay = match misbehavior {
-        Some(_) => Relay::Reject,
-        None if all_valid && !new.is_empty() => Relay::Accept,
-        None => Relay::Ignore,
+        Some(_) => MessageAcceptance::Reject,
+        None if all_valid && !new.is_empty() => MessageAcceptance::Accept,
+        None => MessageAcceptance::Ignore,
     };
     BatchResult {
         relay,
@@ -178,14 +179,34 @@ mod tests {
             assert_eq!(result.new.len(), new);
         };
         let (good, known) = (accepted(true), accepted(false));
-        check(vec![good.clone(), known.clone()], Relay::Accept, None, 1);
+        check(
+            vec![good.clone(), known.clone()],
+            MessageAcceptance::Accept,
+            None,
+            1,
+        );
         let in_chain = Err(RejectError::AlreadyKnown);
-        check(vec![good.clone(), in_chain], Relay::Accept, None, 1);
-        check(vec![known], Relay::Ignore, None, 0);
-        check(vec![good.clone(), unknown()], Relay::Ignore, None, 1);
+        check(
+            vec![good.clone(), in_chain],
+            MessageAcceptance::Accept,
+            None,
+            1,
+        );
+        check(vec![known], MessageAcceptance::Ignore, None, 0);
+        check(
+            vec![good.clone(), unknown()],
+            MessageAcceptance::Ignore,
+            None,
+            1,
+        );
         let misbehavior = Some(Misbehavior::InvalidTransaction);
         let bad = Err(RejectError::Coinbase);
-        check(vec![good, unknown(), bad], Relay::Reject, misbehavior, 1);
+        check(
+            vec![good, unknown(), bad],
+            MessageAcceptance::Reject,
+            misbehavior,
+            1,
+        );
     }
 
     /// Only locally submitted transactions are rebroadcast.

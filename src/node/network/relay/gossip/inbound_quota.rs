@@ -25,9 +25,10 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId, gossipsub};
 use quarry_core::util::TokenBucket;
 
+use super::no_ip_tracking::forward_without_ip;
 use super::send_window::{SendWindow, Upgrade, idontwant};
 use super::settings::message_id;
-use super::{GossipBehaviour, NoIpTracking, Topics};
+use super::{GossipBehaviour, Topics};
 use crate::network::discovery::{ip_of, is_local};
 use crate::network::limits::{gossip_state_quota, shared_gossip_state_quota};
 use crate::network::timer::Clock;
@@ -49,7 +50,7 @@ const MIN_BACKLOG: Duration = Duration::from_secs(1);
 const MAX_BACKLOG: Duration = Duration::from_secs(30);
 
 pub(crate) struct InboundQuota {
-    inner: NoIpTracking,
+    inner: GossipBehaviour,
     topics: Topics,
     quotas: HashMap<ConnectionId, (PeerId, TokenBucket)>,
     shared: TokenBucket,
@@ -65,7 +66,7 @@ pub(crate) struct InboundQuota {
 }
 
 impl InboundQuota {
-    pub(crate) fn new(inner: NoIpTracking, topics: Topics) -> Self {
+    pub(crate) fn new(inner: GossipBehaviour, topics: Topics) -> Self {
         Self {
             inner,
             topics,
@@ -304,7 +305,7 @@ impl NetworkBehaviour for InboundQuota {
         if let FromSwarm::ConnectionClosed(closed) = &event {
             self.quotas.remove(&closed.connection_id);
         }
-        self.inner.on_swarm_event(event);
+        forward_without_ip(&mut self.inner, event);
     }
 
     fn poll(
@@ -325,7 +326,7 @@ mod tests {
 
     fn gossip() -> InboundQuota {
         let topics = Topics::new(&ChainId::from_bytes([7; 32]));
-        InboundQuota::new(NoIpTracking(build(&topics).unwrap()), topics)
+        InboundQuota::new(build(&topics).unwrap(), topics)
     }
 
     /// Covers scenario P11.

@@ -24,7 +24,6 @@ mod validation_quota;
 
 pub(crate) use inbound_quota::InboundQuota;
 pub(crate) use inbox::{Inbox, Incoming, Kind};
-pub(crate) use no_ip_tracking::NoIpTracking;
 pub(crate) use orphans::{Orphan, Orphans};
 pub(crate) use outbox::{Batch, Outbox};
 pub(crate) use recent::{Form, RecentBlocks};

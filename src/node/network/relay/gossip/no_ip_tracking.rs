@@ -1,4 +1,4 @@
-//! A gossipsub wrapper that hides peers' IP addresses.
+//! Hides peers' IP addresses from gossipsub.
 //!
 //! With scoring enabled, gossipsub keeps about 400 bytes for every IP that ever connected
 //! (`PeerScore::peer_ips`, as of 0.50.1), so an attacker with an IPv6 /64 could exhaust memory. The
@@ -7,67 +7,33 @@
 //! Remove this when `PeerScore::remove_ip` and `remove_ips_for_peer` drop an IP whose set of peers is
 //! empty, or when an `ip_colocation_factor_weight` of 0 turns the tracking off.
 
-use std::ops::{Deref, DerefMut};
-use std::task::{Context, Poll};
-
+use libp2p::Multiaddr;
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::behaviour::ConnectionEstablished;
-use libp2p::swarm::{FromSwarm, NetworkBehaviour, THandlerInEvent, ToSwarm};
-use libp2p::{Multiaddr, gossipsub};
+use libp2p::swarm::{FromSwarm, NetworkBehaviour};
 
 use super::GossipBehaviour;
-use crate::network::wrapper::delegate_connections;
 
-/// Forwards everything to gossipsub, with remote addresses removed from connection events.
-pub(crate) struct NoIpTracking(pub(crate) GossipBehaviour);
-
-impl Deref for NoIpTracking {
-    type Target = GossipBehaviour;
-
-    fn deref(&self) -> &GossipBehaviour {
-        &self.0
-    }
-}
-
-impl DerefMut for NoIpTracking {
-    fn deref_mut(&mut self) -> &mut GossipBehaviour {
-        &mut self.0
-    }
-}
-
-impl NetworkBehaviour for NoIpTracking {
-    type ConnectionHandler = <GossipBehaviour as NetworkBehaviour>::ConnectionHandler;
-    type ToSwarm = gossipsub::Event;
-
-    delegate_connections!(0);
-
-    fn on_swarm_event(&mut self, event: FromSwarm) {
-        match event {
-            FromSwarm::ConnectionEstablished(new) => {
-                let mut endpoint = new.endpoint.clone();
-                match &mut endpoint {
-                    ConnectedPoint::Dialer { address, .. } => *address = Multiaddr::empty(),
-                    ConnectedPoint::Listener { send_back_addr, .. } => {
-                        *send_back_addr = Multiaddr::empty();
-                    }
+/// Forwards an event to gossipsub, with the remote address removed.
+pub(super) fn forward_without_ip(gossip: &mut GossipBehaviour, event: FromSwarm) {
+    match event {
+        FromSwarm::ConnectionEstablished(new) => {
+            let mut endpoint = new.endpoint.clone();
+            match &mut endpoint {
+                ConnectedPoint::Dialer { address, .. } => *address = Multiaddr::empty(),
+                ConnectedPoint::Listener { send_back_addr, .. } => {
+                    *send_back_addr = Multiaddr::empty();
                 }
-                let new = ConnectionEstablished {
-                    endpoint: &endpoint,
-                    ..new
-                };
-                self.0.on_swarm_event(FromSwarm::ConnectionEstablished(new));
             }
-            // This event carries only a new remote address.
-            FromSwarm::AddressChange(_) => {}
-            other => self.0.on_swarm_event(other),
+            let new = ConnectionEstablished {
+                endpoint: &endpoint,
+                ..new
+            };
+            gossip.on_swarm_event(FromSwarm::ConnectionEstablished(new));
         }
-    }
-
-    fn poll(
-        &mut self,
-        context: &mut Context<'_>,
-    ) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
-        self.0.poll(context)
+        // This event carries only a new remote address.
+        FromSwarm::AddressChange(_) => {}
+        other => gossip.on_swarm_event(other),
     }
 }
 
@@ -81,7 +47,9 @@ mod tests {
         PeerScoreThresholds, ValidationMode, WhitelistSubscriptionFilter,
     };
     use libp2p::swarm::ConnectionId;
+    use quarry_core::primitives::ChainId;
 
+    use super::super::{InboundQuota, Topics};
     use super::*;
 
     /// Gossipsub with default scoring, which penalizes more than ten peers on one IP.
@@ -134,7 +102,7 @@ mod tests {
             bare.peer_score(&peer).unwrap() < 0.0,
             "the colocation penalty applies without the wrapper"
         );
-        let mut wrapped = NoIpTracking(with_ip_scoring());
+        let mut wrapped = InboundQuota::new(with_ip_scoring(), Topics::new(&ChainId::ZERO));
         let peer = connect_from_one_ip(&mut wrapped);
         assert_eq!(wrapped.peer_score(&peer), Some(0.0));
     }

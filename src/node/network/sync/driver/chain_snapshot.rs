@@ -1,10 +1,11 @@
 //! Chain queries for sync and gossip: snapshots, the sync target and minimum-work checks.
 
 use std::cmp::Reverse;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use quarry_core::consensus::min_relay_height;
 use quarry_core::primitives::{BlockHash, BlockHeader, Work};
+use quarry_core::util::sync::lock;
 
 use crate::chain::{ChainReader, HeaderInfo};
 use crate::network::limits::MISSING_WINDOW;
@@ -22,6 +23,7 @@ const ONE_HASH: Work = {
 };
 
 /// Produces [`ChainSnapshot`]s. Shared between the event loop and its background tasks.
+/// Its locks ignore poisoning, because a panic cannot leave their values inconsistent.
 #[derive(Debug)]
 pub(crate) struct SnapshotSource {
     /// Minimum chain work; chains with less are never stored.
@@ -177,11 +179,6 @@ pub(crate) fn chain_up_to(reader: &ChainReader, hash: &BlockHash) -> Option<Peer
         best_height: info.height,
         work: info.chainwork,
     })
-}
-
-/// Ignores poisoning, because a panic cannot leave the guarded values inconsistent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
