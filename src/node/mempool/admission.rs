@@ -36,8 +36,8 @@ pub struct ChainView<'a> {
     pub median_time_past: u32,
     /// Returns the median time past of the active chain's block at a height.
     pub median_time_at: &'a dyn Fn(u32) -> u32,
-    /// The UTXOs fetched for [`Pool::required_outpoints`](super::Pool::required_outpoints). An
-    /// outpoint that is absent here counts as spent or nonexistent.
+    /// The UTXOs fetched for [`required_outpoints`]. An outpoint that is absent here counts as
+    /// spent or nonexistent.
     pub coins: &'a HashMap<OutPoint, Coin>,
 }
 

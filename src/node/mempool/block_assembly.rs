@@ -88,11 +88,8 @@ fn select(graph: &TxGraph, max_bytes: u64, max_sigops: u64) -> Vec<&Entry> {
             .is_some()
         {}
         let touched = selection.order.last();
-        let best = match (untouched.peek(), touched) {
-            (Some(first), Some(second)) => **first.max(&second),
-            (Some(first), None) => **first,
-            (None, Some(second)) => *second,
-            (None, None) => break,
+        let Some(&best) = untouched.peek().copied().max(touched) else {
+            break;
         };
         if best.rate.is_negative() {
             break;

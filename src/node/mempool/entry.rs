@@ -144,24 +144,9 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// Returns the txid.
-    pub const fn txid(&self) -> Txid {
-        self.txid
-    }
-
     /// Returns the script checks that must pass before insertion. They can run on any thread.
     pub(crate) fn script_checks(&self) -> ScriptChecks<'_> {
         ScriptChecks::new(&self.tx, &self.spent)
-    }
-
-    /// Returns the base fee.
-    pub const fn fee(&self) -> Amount {
-        self.fee
-    }
-
-    /// Returns the serialized size in bytes.
-    pub const fn size(&self) -> u64 {
-        self.size
     }
 
     /// Returns the totals for this transaction alone, using its modified fee.

@@ -76,4 +76,4 @@ pub(crate) use short_ids::HashedTx;
 
 pub(crate) use crate::events::RemovalReason;
 #[cfg(test)]
-pub(crate) use {admission::ChainView, entry::Candidate};
+pub(crate) use admission::ChainView;

@@ -81,10 +81,13 @@ impl ReorgQueue {
         self.is_due
     }
 
+    /// Returns whether any transactions are deferred for `Pool::readmit`.
     pub(super) fn has_deferred(&self) -> bool {
         !self.deferred.queue.is_empty()
     }
 
+    /// Returns the outpoints to look up for `Pool::readmit`, or for `Pool::revalidate` after
+    /// [`Self::prepare`].
     pub(super) fn outpoints_for_revalidation(&self) -> HashSet<OutPoint> {
         let queued = self.queue.iter();
         queued
@@ -93,6 +96,7 @@ impl ReorgQueue {
             .collect()
     }
 
+    /// Marks the whole mempool for revalidation, after chain events were missed.
     pub(super) fn request_full_revalidation(&mut self) {
         self.is_due = true;
         self.revalidate_all = true;

@@ -194,7 +194,7 @@ impl Estimator {
         let tracked = self.tracked.remove(&digest_term(txid))?;
         let bucket = &mut self.buckets[usize::from(tracked.bucket)];
         bucket.total += 1.0;
-        bucket.rate_sum += as_f64(tracked.rate);
+        bucket.rate_sum += tracked.rate as f64; // Exact: fee rates are far below 2^53.
         Some((tracked.bucket.into(), tracked.height))
     }
 
@@ -240,7 +240,7 @@ impl Estimator {
                 };
             }
             // The group's mean fee rate, excluding overdue transactions.
-            found = TargetResult::MetFrom(as_u64(rate_sum / total));
+            found = TargetResult::MetFrom((rate_sum / total) as u64);
             group = (0.0, 0.0, 0.0, 0.0);
         }
         found
@@ -277,27 +277,11 @@ fn backlog_rates(graph: &TxGraph, policy: &Policy) -> impl FnMut(u64) -> Option<
 }
 
 fn bucket_of(rate: u64) -> usize {
-    let steps = (as_f64(rate) / LOWEST_RATE).max(f64::MIN_POSITIVE).ln() / SPACING.ln();
+    let steps = (rate as f64 / LOWEST_RATE).max(f64::MIN_POSITIVE).ln() / SPACING.ln();
     if steps < 0.0 {
         return 0;
     }
-    usize::try_from(as_u64(steps)).map_or(BUCKETS - 1, |steps| (steps + 1).min(BUCKETS - 1))
-}
-
-/// Converts a fee rate exactly: fee rates are far below 2^53.
-#[allow(clippy::cast_precision_loss, reason = "exact below 2^53")]
-const fn as_f64(rate: u64) -> f64 {
-    rate as f64
-}
-
-/// Rounds a non-negative value down.
-#[allow(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "rounding down is meant, and rates are not negative"
-)]
-const fn as_u64(rate: f64) -> u64 {
-    rate as u64
+    usize::try_from(steps as u64).map_or(BUCKETS - 1, |steps| (steps + 1).min(BUCKETS - 1))
 }
 
 #[cfg(test)]

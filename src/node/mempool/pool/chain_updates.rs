@@ -7,8 +7,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use quarry_core::consensus::{ChainSpec, CheckedBlock, RuleError};
-use quarry_core::primitives::{Block, BlockHash, OutPoint, Txid};
+use quarry_core::consensus::{ChainSpec, CheckedBlock};
+use quarry_core::primitives::{Block, BlockHash, Txid};
 
 use super::Pool;
 use crate::events::{MempoolEvent, RemovalReason};
@@ -77,14 +77,9 @@ impl Pool {
 
     /// Retries, after a new block, the transactions that the ancestor limit deferred. The arguments
     /// are as for [`Pool::revalidate`].
-    pub(crate) fn readmit(
-        &mut self,
-        view: &ChainView<'_>,
-        now: u64,
-        verify: &mut dyn FnMut(&Candidate) -> Result<(), RuleError>,
-    ) {
+    pub(crate) fn readmit(&mut self, view: &ChainView<'_>, now: u64) {
         for pending in self.reorg.take_deferred() {
-            match self.check_pending(&pending, view, now, verify) {
+            match self.check_pending(&pending, view, now) {
                 Ok(candidate) => {
                     // If the mempool is full the transaction is dropped; there is no submitter to
                     // notify.
@@ -100,27 +95,19 @@ impl Pool {
         pending: &PendingTx,
         view: &ChainView<'_>,
         now: u64,
-        verify: &mut dyn FnMut(&Candidate) -> Result<(), RuleError>,
     ) -> Result<Candidate, RejectError> {
         let PendingTx {
             tx, txid, arrival, ..
         } = pending;
-        let candidate =
-            self.validator()
-                .check_arrival(Arc::clone(tx), *txid, view, *arrival, now)?;
-        verify(&candidate)?;
-        Ok(candidate)
+        // Each transaction was in the active chain or in the mempool, so its scripts were verified.
+        // A txid commits to them and to the outputs that they spend, so no reorg changes the result.
+        self.validator()
+            .check_arrival(Arc::clone(tx), *txid, view, *arrival, now)
     }
 
     /// Revalidates the transactions queued by [`Pool::prepare_revalidation`] and re-adds the valid
-    /// ones. `verify` checks a candidate's scripts, possibly from a cache. `now` is in Unix
-    /// seconds.
-    pub(crate) fn revalidate(
-        &mut self,
-        view: &ChainView<'_>,
-        now: u64,
-        verify: &mut dyn FnMut(&Candidate) -> Result<(), RuleError>,
-    ) {
+    /// ones. `now` is in Unix seconds.
+    pub(crate) fn revalidate(&mut self, view: &ChainView<'_>, now: u64) {
         let (queue, revalidate_all) = self.reorg.take_all();
         if revalidate_all {
             // The mempool was emptied, so no entry was validated against a different tip.
@@ -133,7 +120,7 @@ impl Pool {
         let mut new_txids = HashSet::new();
         let mut removed = Vec::new();
         for pending in queue {
-            match self.check_pending(&pending, view, now, verify) {
+            match self.check_pending(&pending, view, now) {
                 Ok(mut candidate) => {
                     if !before.contains(&pending.txid) {
                         new_txids.insert(pending.txid);
@@ -179,22 +166,6 @@ impl Pool {
     /// Returns whether a call to [`Pool::revalidate`] is due.
     pub(crate) const fn needs_revalidation(&self) -> bool {
         self.reorg.needs_revalidation()
-    }
-
-    /// Returns whether any transactions are deferred for [`Pool::readmit`].
-    pub(crate) fn has_deferred(&self) -> bool {
-        self.reorg.has_deferred()
-    }
-
-    /// Returns the outpoints to look up for [`Pool::readmit`], or for [`Pool::revalidate`] after
-    /// [`Pool::prepare_revalidation`].
-    pub(crate) fn outpoints_for_revalidation(&self) -> HashSet<OutPoint> {
-        self.reorg.outpoints_for_revalidation()
-    }
-
-    /// Marks the whole mempool for revalidation, after chain events were missed.
-    pub(crate) fn request_full_revalidation(&mut self) {
-        self.reorg.request_full_revalidation()
     }
 
     /// Returns the transactions to persist, parents before children: the mempool's entries and

@@ -2,14 +2,14 @@
 
 mod chain_updates;
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
 use quarry_core::primitives::{Amount, BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
 use quarry_core::util::sync::lock;
 
 use super::addresses::{AddressDelta, Amounts};
-use super::admission::{self, ChainView, Validator};
+use super::admission::{ChainView, Validator};
 use super::block_assembly::{self, TemplateTransactions};
 use super::entry::{AdmissionKind, Arrival, Candidate, Entry, EntryInfo, Replaced};
 use super::error::RejectError;
@@ -55,7 +55,7 @@ pub struct Pool {
     graph: TxGraph,
     min_fee: RollingMinFee,
     fee_deltas: FeeDeltas,
-    reorg: ReorgQueue,
+    pub(super) reorg: ReorgQueue,
     /// Recently confirmed local transactions, oldest first, so that a reorg can restore the flag.
     local_confirmed: VecDeque<Txid>,
     /// Transactions that `reorg` dropped. They stay out until they are submitted by hand.
@@ -431,15 +431,6 @@ impl Pool {
         }
     }
 
-    /// Returns the outpoints to look up in the UTXO set before validating `tx`: its inputs, and its
-    /// own outputs, which reveal whether it is already confirmed.
-    pub(crate) fn required_outpoints(
-        tx: &Transaction,
-        txid: Txid,
-    ) -> impl Iterator<Item = OutPoint> {
-        admission::required_outpoints(tx, txid)
-    }
-
     /// Runs every admission check except script verification. `now` is in Unix seconds.
     ///
     /// # Errors
@@ -461,11 +452,5 @@ impl Pool {
             max_fee_rate: None,
         };
         self.validator().check_arrival(tx, txid, view, arrival, now)
-    }
-
-    /// Returns whether a transaction of `size` bytes that spends from `parents` would stay within
-    /// the ancestor and descendant limits.
-    pub(crate) fn fits_chain_limits(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
-        self.validator().fits_chain_limits(parents, size)
     }
 }

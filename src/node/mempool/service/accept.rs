@@ -318,9 +318,9 @@ impl Acceptor<'_> {
 impl Accepted {
     pub(super) fn of(candidate: &Candidate) -> Self {
         Self {
-            txid: candidate.txid(),
-            fee: candidate.fee(),
-            size: candidate.size(),
+            txid: candidate.txid,
+            fee: candidate.fee,
+            size: candidate.size,
             newly: true,
         }
     }

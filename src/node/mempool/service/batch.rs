@@ -16,6 +16,7 @@ use tokio::task::{JoinError, JoinSet, spawn_blocking};
 
 use super::{read_coins, view};
 use crate::chain::{ChainHandle, ChainReader, SignatureCache};
+use crate::mempool::admission::required_outpoints;
 use crate::mempool::entry::Arrival;
 use crate::mempool::error::MempoolError;
 use crate::mempool::pool::Pool;
@@ -158,7 +159,7 @@ pub(super) fn fetch_coins(
         spent.any(|outpoint| !coins.contains_key(&outpoint) && !in_mempool(&outpoint))
     });
     let made: Vec<OutPoint> = missing_inputs
-        .flat_map(|item| Pool::required_outpoints(&item.tx, item.txid))
+        .flat_map(|item| required_outpoints(&item.tx, item.txid))
         .filter(|outpoint| !coins.contains_key(outpoint))
         .collect();
     coins.extend(read_coins(reader, made)?);
@@ -239,10 +240,7 @@ impl ScriptVerifier {
 
 /// Unwraps a verification task's result, resuming its panic if it panicked.
 fn join<T>(result: Result<T, JoinError>) -> T {
-    match result {
-        Ok(value) => value,
-        Err(error) => resume_unwind(error.into_panic()),
-    }
+    result.unwrap_or_else(|error| resume_unwind(error.into_panic()))
 }
 
 /// Divides the transactions among the threads, in jobs whose signatures are verified together.

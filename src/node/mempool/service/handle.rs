@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use futures::executor::block_on;
 use quarry_core::primitives::{
     Amount, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid,
 };
+use quarry_core::util::sync::lock;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::shared_pool::SharedPool;
@@ -167,11 +168,7 @@ macro_rules! query {
     ($(#[$doc:meta])* $name:ident, $blocking:ident, ($($arg:ident: $type:ty),*) -> $output:ty, |$pool:ident| $body:expr) => {
         $(#[$doc])*
         pub async fn $name(&self, $($arg: $type),*) -> $output {
-            let (query, response) = query_command(move |$pool: &Pool| $body);
-            match self.commands.send(query).await {
-                Ok(()) => response.await.unwrap_or_default(),
-                Err(_) => <$output>::default(),
-            }
+            self.query(move |$pool: &Pool| $body).await.unwrap_or_default()
         }
 
         #[doc = concat!("Blocking form of [`Self::", stringify!($name), "`].")]
@@ -183,16 +180,33 @@ macro_rules! query {
 
 fn query_command<A: Send + 'static>(
     query: impl FnOnce(&Pool) -> A + Send + 'static,
-) -> (Command, oneshot::Receiver<A>) {
-    let (reply, response) = oneshot::channel();
-    let query = move |pool: &Pool| {
-        // The caller may have dropped the receiver.
-        let _ = reply.send(query(pool));
-    };
-    (Command::Query(Box::new(query)), response)
+    reply: oneshot::Sender<A>,
+) -> Command {
+    // The caller may have dropped the receiver.
+    Command::Query(Box::new(move |pool| drop(reply.send(query(pool)))))
 }
 
 impl MempoolHandle {
+    /// Sends a command and waits for its reply. Returns `None` once the thread has stopped.
+    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+        let (reply, response) = oneshot::channel();
+        self.commands.send(command(reply)).await.ok()?;
+        response.await.ok()
+    }
+
+    fn ask_blocking<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+        let (reply, response) = oneshot::channel();
+        self.commands.blocking_send(command(reply)).ok()?;
+        response.blocking_recv().ok()
+    }
+
+    async fn query<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&Pool) -> T + Send + 'static,
+    ) -> Option<T> {
+        self.ask(|reply| query_command(query, reply)).await
+    }
+
     /// Looks up a transaction without waiting for the mempool thread. The result may be slightly
     /// stale; [`MempoolHandle::get`] is exact.
     #[must_use]
@@ -238,10 +252,6 @@ impl MempoolHandle {
         page, page_blocking, (after: Option<Cursor>, max_bytes: u64) -> Page, |pool| pool.page(after, max_bytes)
     }
     query! {
-        /// Returns the mempool transaction that spends an outpoint.
-        spends, spends_blocking, (outpoint: OutPoint) -> Option<Txid>, |pool| pool.spender(&outpoint)
-    }
-    query! {
         /// Returns the effect of the mempool's transactions on the balance of an address.
         address_delta, address_delta_blocking, (key: PubkeyHash) -> AddressDelta, |pool| pool.address_delta(&key)
     }
@@ -258,10 +268,8 @@ impl MempoolHandle {
         key: ShortIdKey,
         ids: Vec<ShortId>,
     ) -> Vec<Option<HashedTx>> {
-        let (query, response) = query_command(move |it| short_ids::lookup(it.graph(), &key, &ids));
-        // If the mempool has stopped, this drops the query, which ends the wait.
-        let _ = self.commands.send(query).await;
-        response.await.unwrap_or_default()
+        let look_up = move |pool: &Pool| short_ids::lookup(pool.graph(), &key, &ids);
+        self.query(look_up).await.unwrap_or_default()
     }
 
     /// Returns the digest of all txids, without waiting for the mempool thread.
@@ -273,16 +281,15 @@ impl MempoolHandle {
     /// [`Self::difference_blocking`]. Returns `None` once the mempool has stopped.
     pub(crate) async fn summary(&self, max_buckets: usize) -> Option<Summary> {
         let now = (self.clock)();
-        let (query, response) = query_command(move |pool| {
+        let summarize = move |pool: &Pool| {
             let min_fee_rate = pool.info(now).min_fee_rate;
             Summary {
                 buckets: difference::buckets(pool.graph(), max_buckets, min_fee_rate),
                 min_fee_rate,
                 ages: 0..=pool.policy().max_download_age(),
             }
-        });
-        self.commands.send(query).await.ok()?;
-        response.await.ok()
+        };
+        self.query(summarize).await
     }
 
     /// Returns a page of the transactions that the mempool of `other` may lack and would accept.
@@ -326,9 +333,7 @@ impl MempoolHandle {
     /// Returns mempool statistics, or `None` once the mempool has stopped.
     pub async fn info(&self) -> Option<MempoolInfo> {
         let now = (self.clock)();
-        let (query, response) = query_command(move |pool| pool.info(now));
-        self.commands.send(query).await.ok()?;
-        response.await.ok()
+        self.query(move |pool| pool.info(now)).await
     }
 
     /// Blocking form of [`Self::info`].
@@ -349,7 +354,7 @@ impl MempoolHandle {
         /// Returns whether a transaction of `size` bytes that spends from `parents` would stay
         /// within the ancestor and descendant limits.
         fits_chain_limits, fits_chain_limits_blocking, (parents: BTreeSet<Txid>, size: u64) -> bool,
-        |pool| pool.fits_chain_limits(&parents, size)
+        |pool| pool.validator().fits_chain_limits(&parents, size)
     }
     query! {
         /// Returns all txids, highest ancestor score first, and the current [`Pool::sequence`].
@@ -397,8 +402,8 @@ impl MempoolHandle {
         tx: impl Into<Arc<Transaction>>,
     ) -> Result<Accepted, RejectError> {
         let submissions = vec![TxSubmission::new(tx.into())];
-        let command = submit_command(submissions, TxSource::Local, Mode::Rebroadcast);
-        single_result(self.send_blocking(command).answers)
+        let result = self.send_blocking(submissions, TxSource::Local, Mode::Rebroadcast);
+        single_result(result.answers)
     }
 
     /// Keeps confirmed transactions out of the mempool after their blocks are disconnected, until
@@ -469,12 +474,12 @@ impl MempoolHandle {
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Option<T> {
-        let (query, response) = match self.pool.upgrade()?.try_query(query) {
-            Ok((result, _)) => return Some(result),
-            Err(query) => query_command(query),
-        };
-        self.commands.blocking_send(query).ok()?;
-        response.blocking_recv().ok()
+        // A separate statement, so that the wait does not keep the database open.
+        let tried = self.pool.upgrade()?.try_query(query);
+        match tried {
+            Ok((result, _)) => Some(result),
+            Err(query) => self.ask_blocking(|reply| query_command(query, reply)),
+        }
     }
 
     /// Runs `update` on the mempool thread. Returns the default once the thread has stopped.
@@ -482,13 +487,11 @@ impl MempoolHandle {
         &self,
         update: impl FnOnce(&mut Pool) -> T + Send + 'static,
     ) -> T {
-        let (reply, response) = oneshot::channel();
-        // A failed send drops `reply`, and the caller may have dropped the receiver.
-        let update = move |pool: &mut Pool| drop(reply.send(update(pool)));
-        let _ = self
-            .commands
-            .blocking_send(Command::Update(Box::new(update)));
-        response.blocking_recv().unwrap_or_default()
+        let command = |reply: oneshot::Sender<T>| {
+            // The caller may have dropped the receiver.
+            Command::Update(Box::new(move |pool| drop(reply.send(update(pool)))))
+        };
+        self.ask_blocking(command).unwrap_or_default()
     }
 
     /// Records that transactions were sent to a peer.
@@ -519,18 +522,11 @@ impl MempoolHandle {
         ages: Vec<u32>,
         source: TxSource,
     ) -> Vec<Result<Accepted, RejectError>> {
-        let submissions = transactions
-            .into_iter()
-            .map(|tx| TxSubmission::new(tx.into()));
-        let (mut command, response, count) =
-            submit_command(submissions.collect(), source, Mode::Each);
-        if let Command::Submit(batch) = &mut command {
-            batch.ages = ages;
-        }
-        // A command that cannot be sent is dropped, which ends the wait for its response.
-        let _ = self.commands.send(command).await;
-        let stopped = |_| PackageResult::stopped(count);
-        response.await.unwrap_or_else(stopped).answers
+        let count = transactions.len();
+        let submissions = without_fee_limits(transactions);
+        let command = |reply| submit_command(submissions, ages, source, Mode::Each, reply);
+        let stopped = || PackageResult::stopped(count);
+        self.ask(command).await.unwrap_or_else(stopped).answers
     }
 
     /// Blocking form of [`Self::submit_many`].
@@ -539,10 +535,7 @@ impl MempoolHandle {
         transactions: Vec<T>,
         source: TxSource,
     ) -> Vec<Result<Accepted, RejectError>> {
-        let submissions = transactions
-            .into_iter()
-            .map(|tx| TxSubmission::new(tx.into()));
-        self.submit_with_fee_limits_blocking(submissions.collect(), source)
+        self.submit_with_fee_limits_blocking(without_fee_limits(transactions), source)
     }
 
     /// Like [`Self::submit_many_blocking`], with an optional `maxfeerate` for each transaction.
@@ -551,8 +544,7 @@ impl MempoolHandle {
         submissions: Vec<TxSubmission>,
         source: TxSource,
     ) -> Vec<Result<Accepted, RejectError>> {
-        self.send_blocking(submit_command(submissions, source, Mode::Each))
-            .answers
+        self.send_blocking(submissions, source, Mode::Each).answers
     }
 
     /// Validates each transaction as if the earlier ones were accepted, without changing the
@@ -562,35 +554,30 @@ impl MempoolHandle {
         &self,
         submissions: Vec<TxSubmission>,
     ) -> Vec<Result<Accepted, RejectError>> {
-        self.send_blocking(submit_command(submissions, TxSource::Local, Mode::DryRun))
+        self.send_blocking(submissions, TxSource::Local, Mode::DryRun)
             .answers
     }
 
     /// Submits a package of parents followed by their child (`submitpackage`). Parents that pay too
     /// little alone are accepted only if the child pays for them.
     pub(crate) fn submit_package_blocking(&self, submissions: Vec<TxSubmission>) -> PackageResult {
-        self.send_blocking(submit_command(submissions, TxSource::Local, Mode::Package))
+        self.send_blocking(submissions, TxSource::Local, Mode::Package)
     }
 
     fn send_blocking(
         &self,
-        (command, response, count): (Command, oneshot::Receiver<PackageResult>, usize),
+        submissions: Vec<TxSubmission>,
+        source: TxSource,
+        mode: Mode,
     ) -> PackageResult {
-        match self.commands.blocking_send(command) {
-            Ok(()) => response
-                .blocking_recv()
-                .unwrap_or_else(|_| PackageResult::stopped(count)),
-            Err(_) => PackageResult::stopped(count),
-        }
+        let count = submissions.len();
+        self.ask_blocking(|reply| submit_command(submissions, Vec::new(), source, mode, reply))
+            .unwrap_or_else(|| PackageResult::stopped(count))
     }
 
     /// Returns the orphan transactions, oldest first.
     pub(crate) fn orphans_blocking(&self) -> Vec<OrphanInfo> {
-        let (reply, response) = oneshot::channel();
-        match self.commands.blocking_send(Command::Orphans(reply)) {
-            Ok(()) => response.blocking_recv().unwrap_or_default(),
-            Err(_) => Vec::new(),
-        }
+        self.ask_blocking(Command::Orphans).unwrap_or_default()
     }
 
     /// Adds `delta` satoshis to a transaction's fee delta. The transaction need not be in the
@@ -599,13 +586,10 @@ impl MempoolHandle {
     /// # Errors
     /// Returns a message if there are too many fee deltas or the mempool has stopped.
     pub(crate) fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
-        let (reply, response) = oneshot::channel();
-        let stopped = || RejectError::Stopped.to_string();
-        self.commands
-            .blocking_send(Command::Prioritise(txid, delta, reply))
-            .map_err(|_| stopped())?;
-        let result = response.blocking_recv().map_err(|_| stopped())?;
-        result.map_err(|error| error.to_string())
+        let result = self.ask_blocking(|reply| Command::Prioritise(txid, delta, reply));
+        result
+            .ok_or_else(stopped)?
+            .map_err(|error| error.to_string())
     }
 
     /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes;
@@ -637,24 +621,17 @@ impl MempoolHandle {
     /// Returns the fee rate in sat/kvB that replaces every estimate, if one is set. Does not wait
     /// for the mempool thread, and also works after it has stopped.
     pub(crate) fn fixed_fee_estimate(&self) -> Option<u64> {
-        let fixed = self.fixed_fee_estimate.lock();
-        *fixed.unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.fixed_fee_estimate)
     }
 
     /// Makes every fee estimate `rate` sat/kvB, or returns to the estimator if it is `None`.
     pub(crate) fn set_fixed_fee_estimate(&self, rate: Option<u64>) {
-        let fixed = self.fixed_fee_estimate.lock();
-        *fixed.unwrap_or_else(PoisonError::into_inner) = rate;
+        *lock(&self.fixed_fee_estimate) = rate;
     }
 
     /// Saves the mempool and the fee estimates. A failure to save only the estimates is a warning.
     pub(crate) fn save_blocking(&self) -> SaveResult {
-        let (reply, response) = oneshot::channel();
-        let stopped = || RejectError::Stopped.to_string();
-        self.commands
-            .blocking_send(Command::Save(reply))
-            .map_err(|_| stopped())?;
-        response.blocking_recv().unwrap_or_else(|_| Err(stopped()))
+        self.ask_blocking(Command::Save).ok_or_else(stopped)?
     }
 
     /// Submits the transactions of a saved mempool. Returns the number of the file's
@@ -689,12 +666,8 @@ impl MempoolHandle {
             saved.local &= options.keep_local;
             txids.insert(saved.tx.txid());
         }
-        let (reply, response) = oneshot::channel();
-        let stopped = || RejectError::Stopped.to_string();
-        self.commands
-            .blocking_send(Command::Restore(contents.transactions, reply))
-            .map_err(|_| stopped())?;
-        response.blocking_recv().map_err(|_| stopped())?;
+        self.ask_blocking(|reply| Command::Restore(contents.transactions, reply))
+            .ok_or_else(stopped)?;
         self.query_blocking(move |pool| {
             txids.iter().filter(|txid| pool.get(txid).is_none()).count()
         })
@@ -719,26 +692,33 @@ impl MempoolHandle {
     }
 }
 
-/// Builds a submit command. Also returns the reply receiver and the number of transactions.
+fn stopped() -> String {
+    RejectError::Stopped.to_string()
+}
+
+fn without_fee_limits(transactions: Vec<impl Into<Arc<Transaction>>>) -> Vec<TxSubmission> {
+    let shared = transactions.into_iter().map(Into::into);
+    shared.map(TxSubmission::new).collect()
+}
+
 fn submit_command(
     submissions: Vec<TxSubmission>,
+    ages: Vec<u32>,
     source: TxSource,
     mode: Mode,
-) -> (Command, oneshot::Receiver<PackageResult>, usize) {
-    let (reply, response) = oneshot::channel();
-    let count = submissions.len();
+    reply: oneshot::Sender<PackageResult>,
+) -> Command {
     // Hash on the caller's thread, to keep this work off the single mempool thread.
     let submissions = submissions
         .into_iter()
         .map(|submission| (submission.tx.txid(), submission));
-    let command = Command::Submit(BatchRequest {
+    Command::Submit(BatchRequest {
         submissions: submissions.collect(),
-        ages: Vec::new(),
+        ages,
         source,
         mode,
         reply,
-    });
-    (command, response, count)
+    })
 }
 
 fn single_result(answers: Vec<Result<Accepted, RejectError>>) -> Result<Accepted, RejectError> {

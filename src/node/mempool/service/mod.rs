@@ -24,7 +24,6 @@ use handle::{BatchRequest, Command, MempoolHandle, Mode, TxSource};
 use load::Loader;
 pub(crate) use load::corrupt_files;
 use orphans::OrphanProcessor;
-use quarry_core::consensus::RuleError;
 use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_priority};
 use quarry_core::primitives::{Coin, OutPoint};
 use quarry_core::util::log;
@@ -35,7 +34,7 @@ use tokio::task::JoinError;
 use crate::chain::{ChainHandle, ChainReader, Clock, Tip};
 use crate::events::{ChainEvent, Event, EventReader, Lagged, PeerEvent, Published};
 use crate::mempool::admission::ChainView;
-use crate::mempool::entry::{AdmissionKind, Arrival, Candidate, TxSubmission};
+use crate::mempool::entry::{AdmissionKind, Arrival, TxSubmission};
 use crate::mempool::error::MempoolError;
 use crate::mempool::policy::Policy;
 use crate::mempool::pool::Pool;
@@ -52,7 +51,7 @@ const CATCH_UP_TRIES: u32 = 100;
 const CATCH_UP_WAIT: Duration = Duration::from_millis(2);
 
 /// [`Pool::revalidate`] or [`Pool::readmit`].
-type Step = fn(&mut Pool, &ChainView<'_>, u64, &mut dyn FnMut(&Candidate) -> Result<(), RuleError>);
+type Step = fn(&mut Pool, &ChainView<'_>, u64);
 
 /// The join handle of the mempool thread.
 #[derive(Debug)]
@@ -473,7 +472,7 @@ impl Task {
                 );
                 self.orphans.orphanage.clear();
                 self.revision += 1;
-                pool.request_full_revalidation();
+                pool.reorg.request_full_revalidation();
                 return self.revalidate(pool, &self.reader.view());
             }
         };
@@ -501,7 +500,7 @@ impl Task {
                 let is_latest = *hash == view.tip().hash;
                 if is_latest && pool.needs_revalidation() {
                     self.revalidate(pool, &view)?;
-                } else if is_latest && pool.has_deferred() {
+                } else if is_latest && pool.reorg.has_deferred() {
                     self.run_revalidation(pool, &view, Pool::readmit)?;
                 }
                 let now = (self.clock)();
@@ -527,13 +526,11 @@ impl Task {
         reader: &ChainReader,
         step: Step,
     ) -> Result<(), MempoolError> {
-        let wanted = pool.outpoints_for_revalidation();
+        let wanted = pool.reorg.outpoints_for_revalidation();
         let coins = read_coins(reader, wanted)?;
         let median_time_at = |height| reader.median_time_at(height);
         let view = view(reader, &reader.tip(), &coins, &median_time_at);
-        // Each transaction was in the active chain or in the mempool, so its scripts were verified.
-        // A txid commits to them and to the outputs that they spend, so no reorg changes the result.
-        step(pool, &view, (self.clock)(), &mut |_| Ok(()));
+        step(pool, &view, (self.clock)());
         Ok(())
     }
 

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use crate::events::MempoolEvent;
 use quarry_core::consensus::CheckedBlock;
-use quarry_core::consensus::{ChainSpec, RuleError, SpendContext, check_transaction_inputs};
+use quarry_core::consensus::{ChainSpec, SpendContext, check_transaction_inputs};
 use quarry_core::primitives::{
     Amount, Block, BlockHash, Coin, Encode, MerkleRoot, OutPoint, PubkeyHash, SEQUENCE_FINAL,
     Script, Transaction, TxIn, TxOut, Txid,
 };
 
 use super::super::pool::Pool;
-use super::super::{Candidate, ChainView, Package, Policy, RejectError};
+use super::super::{ChainView, Package, Policy, RejectError};
 
 /// Value of each initial coin, in satoshis.
 pub(crate) const COIN_VALUE: u64 = 1_000_000;
@@ -67,7 +67,7 @@ struct Connected {
     spent: Vec<(OutPoint, Coin)>,
 }
 
-type Step = fn(&mut Pool, &ChainView<'_>, u64, &mut dyn FnMut(&Candidate) -> Result<(), RuleError>);
+type Step = fn(&mut Pool, &ChainView<'_>, u64);
 
 /// A pool and the simulated chain under it.
 pub(crate) struct Model {
@@ -201,7 +201,7 @@ impl Model {
 
     fn run_revalidation(&mut self, step: Step) {
         let view = view(&self.spec, &self.blocks, self.height, &self.coins);
-        step(&mut self.pool, &view, self.now, &mut |_| Ok(()));
+        step(&mut self.pool, &view, self.now);
     }
 
     /// Asserts all of the mempool's invariants.

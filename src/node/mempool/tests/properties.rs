@@ -205,7 +205,7 @@ proptest! {
             let before = model.pool.ids().collect::<Vec<_>>();
             reorganise(&mut model, down, up);
             if revalidate_all {
-                model.pool.request_full_revalidation();
+                model.pool.reorg.request_full_revalidation();
             }
             model.revalidate();
             let events = format!("{:?}", model.pool.take_events());
@@ -214,7 +214,7 @@ proptest! {
             assert_eq!(model.pool.estimate_fees(targets, 100, now), alone);
             let [estimate] = model.pool.estimate_fees([1], 1_000, now);
             let entries = model.pool.entries();
-            (before, events, entries, estimate, model.pool.has_deferred())
+            (before, events, entries, estimate, model.pool.reorg.has_deferred())
         });
         prop_assert_eq!(some, all);
     }

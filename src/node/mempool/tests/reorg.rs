@@ -307,8 +307,9 @@ fn transaction_is_accepted_confirmed_and_then_already_known() {
     assert!(!again.newly);
     node.assert_mempool(&[&parent, &child]);
     assert_eq!(
-        node.mempool().spends_blocking(coinbase_coin(&blocks[0])),
-        Some(parent.txid())
+        node.mempool()
+            .spenders_blocking(vec![coinbase_coin(&blocks[0])]),
+        [Some(parent.txid())]
     );
     node.block(&blocks[2], &[&parent, &child], 0);
     node.assert_mempool(&[]);

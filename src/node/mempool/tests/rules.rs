@@ -265,7 +265,7 @@ fn reorg_readds_a_very_long_chain_in_stages() {
         model.readmit();
         model.check();
     }
-    assert!(model.pool.is_empty() && !model.pool.has_deferred());
+    assert!(model.pool.is_empty() && !model.pool.reorg.has_deferred());
 }
 
 /// The node can shut down at any point in a reorg, and the mempool file is loaded in order.
@@ -310,11 +310,11 @@ fn deferred_transactions_are_revalidated() {
     model.connect(chain.clone());
     model.disconnect();
     model.revalidate();
-    assert!(model.pool.has_deferred());
+    assert!(model.pool.reorg.has_deferred());
     model.connect(vec![make_tx(&[initial_coin(0)], &[1])]);
     model.readmit();
     model.check();
-    assert!(model.pool.is_empty() && !model.pool.has_deferred());
+    assert!(model.pool.is_empty() && !model.pool.reorg.has_deferred());
 }
 
 /// Covers scenario T10.
@@ -412,7 +412,7 @@ fn confirmation_in_a_missed_block_does_not_change_the_estimate() {
         let value = tx.outputs[0].value.check().unwrap();
         model.coins.insert(output(tx, 0), Coin { value, ..spent });
     }
-    model.pool.request_full_revalidation();
+    model.pool.reorg.request_full_revalidation();
     model.revalidate();
     model.check();
     assert!(model.pool.is_empty());
