@@ -5,7 +5,7 @@ use std::fmt;
 use std::iter;
 use std::str::FromStr;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// Satoshis per coin.
 pub const COIN: u64 = 100_000_000;
@@ -20,7 +20,8 @@ const DECIMALS: usize = 8;
 ///
 /// # Invariants
 /// The value never exceeds [`MAX_MONEY`]. Arithmetic returns `None` if the result is out of range.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(transparent)]
 pub struct Amount(u64);
 
 /// The reason a number or string is not a valid amount.
@@ -125,12 +126,6 @@ impl FromStr for Amount {
             .ok()
             .and_then(|units| Self::from_units(units).ok())
             .ok_or_else(|| AmountError::TextTooLarge(shown()))
-    }
-}
-
-impl Serialize for Amount {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_u64(self.0)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Coins (UTXOs), UTXO lookup, UTXO set diffs and undo data.
 
 use std::collections::HashMap;
+use std::hash::BuildHasher;
 
 use serde::{Deserialize, Serialize};
 
@@ -68,7 +69,7 @@ pub trait UtxoView {
     fn coin(&self, outpoint: &OutPoint) -> Option<Coin>;
 }
 
-impl UtxoView for HashMap<OutPoint, Coin> {
+impl<S: BuildHasher> UtxoView for HashMap<OutPoint, Coin, S> {
     fn coin(&self, outpoint: &OutPoint) -> Option<Coin> {
         self.get(outpoint).copied()
     }

@@ -26,29 +26,25 @@ pub fn age(time: u32, now: u64) -> String {
 
 /// Formats hashes per second as `950 H/s` or `1.23 MH/s`.
 pub fn hash_rate(rate: f64) -> String {
-    let units = ["H/s", "kH/s", "MH/s", "GH/s", "TH/s"];
-    let mut value = rate.max(0.0);
-    let mut unit = 0;
-    while value >= 1000.0 && unit + 1 < units.len() {
-        value /= 1000.0;
-        unit += 1;
-    }
-    let decimals = if unit == 0 { 0 } else { 2 };
-    format!("{value:.decimals$} {}", units[unit])
+    with_prefix(rate.max(0.0), "H/s", 2)
 }
 
 /// Formats a size as `950 B`, `1.2 kB` or `34.5 MB`.
 pub fn bytes(count: u64) -> String {
-    let units = ["B", "kB", "MB", "GB", "TB"];
     // Any precision lost in the conversion is far below the one decimal that is shown.
-    let mut value = count as f64;
-    let mut unit = 0;
-    while value >= 1000.0 && unit + 1 < units.len() {
+    with_prefix(count as f64, "B", 1)
+}
+
+/// Formats a value with an SI prefix and `decimals`, or as a whole number if it needs no prefix.
+fn with_prefix(mut value: f64, unit: &str, decimals: usize) -> String {
+    let prefixes = ["", "k", "M", "G", "T"];
+    let mut index = 0;
+    while value >= 1000.0 && index + 1 < prefixes.len() {
         value /= 1000.0;
-        unit += 1;
+        index += 1;
     }
-    let decimals = usize::from(unit > 0);
-    format!("{value:.decimals$} {}", units[unit])
+    let decimals = if index == 0 { 0 } else { decimals };
+    format!("{value:.decimals$} {}{unit}", prefixes[index])
 }
 
 /// Formats a count with a singular or plural noun, as in `1 block` or `2 blocks`.

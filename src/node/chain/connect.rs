@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use quarry_core::consensus::{CheckedBlock, ConnectContext, RuleError, connect_block};
 use quarry_core::primitives::{
-    Block, BlockHash, BlockUndo, Coin, CoinMap, CoinStats, OutPoint, PubkeyHash, Txid, UtxoDiff,
-    UtxoView, coin_map, coins_of,
+    Block, BlockHash, BlockUndo, Coin, CoinMap, CoinStats, PubkeyHash, Txid, UtxoDiff, coin_map,
+    coins_of,
 };
 
 use super::block_index::BlockIndex;
@@ -79,18 +79,9 @@ pub(super) struct CoinsView<'a> {
     pub store: &'a Store,
 }
 
-/// The existing coins among those that a block spends.
-struct FetchedCoins(CoinMap<Coin>);
-
-impl UtxoView for FetchedCoins {
-    fn coin(&self, outpoint: &OutPoint) -> Option<Coin> {
-        self.0.get(outpoint).copied()
-    }
-}
-
 impl CoinsView<'_> {
-    /// Fetches the coins that the block spends, with one batched database read.
-    fn fetch(&self, block: &CheckedBlock) -> Result<FetchedCoins, StorageError> {
+    /// Fetches the existing coins that the block spends, with one batched database read.
+    fn fetch(&self, block: &CheckedBlock) -> Result<CoinMap<Coin>, StorageError> {
         let mut found = coin_map(block.spent_outpoints().count());
         let mut missing = Vec::new();
         for outpoint in block.spent_outpoints() {
@@ -106,7 +97,7 @@ impl CoinsView<'_> {
         let stored = self.store.coins(&missing)?;
         let stored = missing.into_iter().zip(stored);
         found.extend(stored.filter_map(|(outpoint, coin)| Some((outpoint, coin?))));
-        Ok(FetchedCoins(found))
+        Ok(found)
     }
 }
 

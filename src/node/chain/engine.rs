@@ -44,8 +44,6 @@ pub enum BlockAccepted {
 pub struct HeadersAccepted {
     /// Number of headers that were not known before.
     pub new: usize,
-    /// Hash, height and chainwork of the best header afterwards.
-    pub best: (BlockHash, u32, Work),
 }
 
 /// Block index changes that are not on disk yet. They are committed together with the tip change
@@ -241,15 +239,13 @@ impl Engine {
             // No fsync: headers are cheap to download again.
             shared.store.commit(batch, Durability::Buffered)?;
         }
-        let best = {
-            let block_index = shared.block_index();
-            let (hash, record) = block_index.best_header();
-            (hash, record.height, record.chainwork)
-        };
-        if best.2 > before {
-            self.publish(ChainEvent::HeadersAdvanced { height: best.1 });
+        let best = *shared.block_index().best_header().1;
+        if best.chainwork > before {
+            self.publish(ChainEvent::HeadersAdvanced {
+                height: best.height,
+            });
         }
-        outcome.map(|()| HeadersAccepted { new, best })
+        outcome.map(|()| HeadersAccepted { new })
     }
 
     /// Accepts a block whose parent header is known, and activates its chain if that is the best.

@@ -241,7 +241,7 @@ impl ChainHandle {
     /// # Errors
     /// A [`SubmitError`] on rejection, storage failure or shutdown.
     pub fn check_header(&self, header: &BlockHeader) -> Result<(), SubmitError> {
-        self.reader.check_header(header, self.now())
+        self.shared.check_header(header, self.now())
     }
 
     /// Watches the latest block that was submitted locally on top of the tip, from before the chain

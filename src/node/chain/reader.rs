@@ -19,7 +19,6 @@ use quarry_core::primitives::{
 
 use super::archive::no_block_at;
 use super::block_index::{BlockIndex, ChainTip, HeaderInfo};
-use super::error::SubmitError;
 use super::state::SharedState;
 use super::view::{Tip, View};
 use crate::storage::{HistoryEntry, StorageError, Store, StoredBlock};
@@ -380,15 +379,6 @@ impl ChainReader {
         self.shared.block_index().missing_bodies_towards(hash, max)
     }
 
-    /// Validates a header without storing it, to decide whether its block may be relayed. `now` is
-    /// the Unix time in seconds.
-    ///
-    /// # Errors
-    /// The error that [`submit_headers`](super::ChainHandle::submit_headers) would return.
-    pub(crate) fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
-        self.shared.check_header(header, now)
-    }
-
     /// Reads a block.
     ///
     /// # Errors
@@ -449,7 +439,7 @@ impl ChainReader {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn address_coins(&self, hash: &PubkeyHash) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
-        self.chainstate().address_coins(hash)
+        self.each_address_coin(hash).collect()
     }
 
     /// Reads the confirmed transactions of an address from height `from` on, oldest first, as
@@ -507,7 +497,8 @@ impl ChainReader {
         before: Option<(u32, u32)>,
         count: usize,
     ) -> Result<Vec<HistoryEntry>, StorageError> {
-        self.chainstate().history_before(hash, before, count)
+        let entries = self.chainstate().each_history_before(hash, before);
+        entries.take(count).collect()
     }
 
     /// Counts the transactions in an address's history by scanning all of them.

@@ -204,22 +204,12 @@ pub struct Lagged {
 }
 
 /// The event log. Clones share the same log.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct EventLog {
     ring: Arc<Mutex<Ring>>,
     /// Sequence number of the next event, used to wake subscribers.
     next: watch::Sender<u64>,
     tip_changes: watch::Sender<()>,
-}
-
-impl Default for EventLog {
-    fn default() -> Self {
-        Self {
-            ring: Arc::default(),
-            next: watch::Sender::new(0),
-            tip_changes: watch::Sender::new(()),
-        }
-    }
 }
 
 impl EventLog {

@@ -349,22 +349,20 @@ impl CoinbaseReserve {
 /// See [`TemplateError`].
 pub(crate) async fn build_template(
     chain: &ChainReader,
-    mempool: Option<&MempoolHandle>,
+    mempool: &MempoolHandle,
     payout: PubkeyHash,
     now: u64,
 ) -> Result<Template, TemplateError> {
     let mut parent = chain.parent_context();
     let mut transactions = Vec::new();
-    if let Some(mempool) = mempool {
-        for _ in 0..MAX_SELECTION_ATTEMPTS {
-            let (bytes, sigops) = CoinbaseReserve::own(parent.height + 1).remaining(chain.spec());
-            let selection = mempool.template(bytes, sigops).await;
-            if let Some(found) = transactions_for_parent(selection, &parent)? {
-                transactions = found;
-                break;
-            }
-            parent = chain.parent_context();
+    for _ in 0..MAX_SELECTION_ATTEMPTS {
+        let (bytes, sigops) = CoinbaseReserve::own(parent.height + 1).remaining(chain.spec());
+        let selection = mempool.template(bytes, sigops).await;
+        if let Some(found) = transactions_for_parent(selection, &parent)? {
+            transactions = found;
+            break;
         }
+        parent = chain.parent_context();
     }
     Template::assemble(chain.spec(), parent, transactions, payout, now)
 }

@@ -123,7 +123,7 @@ impl<M: Miners> TemplateUpdater<M> {
         let (tip, now) = (self.chain.tip().hash, (self.clock)());
         if self.rejected_tip != Some(tip) {
             let (chain, mempool) = (self.chain.clone(), self.mempool.clone());
-            let full = async move { build_template(&chain, Some(&mempool), payout, now).await };
+            let full = async move { build_template(&chain, &mempool, payout, now).await };
             self.pending = Some((tip, Box::pin(full)));
             if self.current_on(tip).is_some() {
                 return;

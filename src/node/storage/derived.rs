@@ -28,10 +28,8 @@ impl DerivedDb {
         options: &Options,
         identity: &[u8],
     ) -> Result<Self, StorageError> {
-        let descriptors = Reservation::acquire().map_err(|source| StorageError::Io {
-            path: path.to_owned(),
-            reason: source.to_string(),
-        })?;
+        let descriptors =
+            Reservation::acquire().map_err(|source| StorageError::io(path, &source))?;
         let mut options = options.clone();
         options.set_max_open_files(descriptors.max_open_files());
         let db = DB::open(&options, path).map_err(|error| StorageError::from_open(error, path))?;

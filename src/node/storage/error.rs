@@ -75,9 +75,19 @@ impl StorageError {
         Some(Self::Io { path, reason })
     }
 
+    pub(super) fn io(path: &Path, source: &std::io::Error) -> Self {
+        let (path, reason) = (path.to_owned(), source.to_string());
+        Self::Io { path, reason }
+    }
+
     /// A corruption error for a record of `column` that does not decode.
     pub(super) fn undecodable(column: &'static str, key: &[u8], reason: &DecodeError) -> Self {
         Self::corrupt(column, key, reason.to_string())
+    }
+
+    /// A corruption error for a record of `column` whose key or value has the wrong form.
+    pub(super) fn malformed(column: &'static str, key: &[u8]) -> Self {
+        Self::corrupt(column, key, "malformed entry".into())
     }
 
     /// A corruption error for a record of `column`.

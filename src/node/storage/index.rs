@@ -134,10 +134,9 @@ impl IndexStore {
     /// Deletes the closed index in `dir`.
     pub(crate) fn delete(dir: &Path) -> Result<(), StorageError> {
         match std::fs::remove_dir_all(dir) {
-            Err(source) if source.kind() != std::io::ErrorKind::NotFound => Err(StorageError::Io {
-                path: dir.to_owned(),
-                reason: source.to_string(),
-            }),
+            Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
+                Err(StorageError::io(dir, &source))
+            }
             Ok(()) | Err(_) => Ok(()),
         }
     }

@@ -111,6 +111,16 @@ pub struct TransactionRecord {
     pub index: u32,
 }
 
+impl TransactionRecord {
+    pub(super) fn parse(value: &[u8]) -> Option<Self> {
+        let (block, index) = value.split_first_chunk()?;
+        Some(Self {
+            block: BlockHash::from_bytes(*block),
+            index: u32::from_be_bytes(index.try_into().ok()?),
+        })
+    }
+}
+
 impl From<&HeaderRecord> for StoredHeader {
     fn from(record: &HeaderRecord) -> Self {
         Self {

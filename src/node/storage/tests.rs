@@ -118,9 +118,11 @@ fn read_all(store: &Store) -> Result<(), StorageError> {
     assert_eq!(store.hash_at(0)?, Some(hash));
     assert!(store.coins(&[OutPoint { txid, vout: 0 }])?[0].is_some());
     assert_eq!(store.all_coins().collect::<Result<Vec<_>, _>>()?.len(), 1);
-    assert_eq!(store.address_coins(&owner)?.len(), 1);
+    let coins: Result<Vec<_>, _> = store.each_address_coin(&owner).collect();
+    assert_eq!(coins?.len(), 1);
     assert_eq!(store.history_since(&owner, 0, 9)?, [(0, 0, txid)]);
-    assert_eq!(store.history_before(&owner, None, 9)?, [(0, 0, txid)]);
+    let newest_first: Result<Vec<_>, _> = store.each_history_before(&owner, None).collect();
+    assert_eq!(newest_first?, [(0, 0, txid)]);
     assert_eq!(store.history_len(&owner)?, 1);
     assert_eq!(store.each_address_coin(&owner).count(), 1);
     assert!(store.transaction(&txid)?.is_some());
@@ -344,7 +346,8 @@ fn history_page_does_not_scan_whole_history() {
     for newest in [ENTRIES, ENTRIES / 2, 1_007, PAGE as u32 / 2] {
         let (height, index, _) = entry(newest);
         let before = (newest < ENTRIES).then_some((height, index));
-        let page = store.history_before(&owner, before, PAGE).unwrap();
+        let page = store.each_history_before(&owner, before).take(PAGE);
+        let page: Vec<_> = page.map(Result::unwrap).collect();
         let oldest = newest.saturating_sub(PAGE as u32);
         let expected: Vec<_> = (oldest..newest).rev().map(entry).collect();
         assert_eq!(page, expected, "before {newest}");

@@ -118,7 +118,7 @@ fn run_worker(
     stop_tx: &Sender<Instant>,
 ) {
     let mut seen = None;
-    while let Some(work) = shared.wait(seen) {
+    while let Some(work) = shared.wait(seen, false) {
         seen = Some(work.generation);
         // The sends cannot fail: both receivers outlive this thread.
         let _ = start_tx.send(Instant::now());

@@ -3,7 +3,7 @@
 //! Between chunks of nonces a thread checks only the generation counter. New work, a pause and
 //! shutdown all increment it, so every thread abandons its old work within one chunk.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -63,7 +63,6 @@ pub(super) struct SharedWork {
     pub(super) active_threads: AtomicUsize,
     /// Number of searches that are running, or whose block the controller has yet to submit.
     pub(super) in_flight: AtomicUsize,
-    is_enabled: AtomicBool,
 }
 
 /// A template and the generation in which it was published.
@@ -91,7 +90,6 @@ impl SharedWork {
             work: AtomicU64::new(0),
             active_threads: AtomicUsize::new(0),
             in_flight: AtomicUsize::new(0),
-            is_enabled: AtomicBool::new(enabled),
         }
     }
 
@@ -128,7 +126,6 @@ impl SharedWork {
     pub(super) fn set_enabled(&self, enabled: bool) {
         let mut state = self.state();
         state.enabled = enabled;
-        self.is_enabled.store(enabled, Ordering::Relaxed);
         if !enabled {
             state.update_schedule();
             self.withdraw(state);
@@ -215,7 +212,7 @@ impl SharedWork {
     }
 
     pub(super) fn is_enabled(&self) -> bool {
-        self.is_enabled.load(Ordering::Relaxed)
+        self.state().enabled
     }
 
     /// Makes all threads exit within one chunk. They cannot be restarted.
@@ -245,17 +242,9 @@ impl SharedWork {
         drop(waited);
     }
 
-    /// Blocks until there is unpaced work newer than generation `seen`. Returns `None` on shutdown.
-    pub(super) fn wait(&self, seen: Option<u64>) -> Option<Work> {
-        self.wait_for(seen, false)
-    }
-
-    /// Like [`Self::wait`], for paced work.
-    pub(super) fn wait_paced(&self, seen: Option<u64>) -> Option<Work> {
-        self.wait_for(seen, true)
-    }
-
-    fn wait_for(&self, seen: Option<u64>, is_paced: bool) -> Option<Work> {
+    /// Blocks until there is paced or unpaced work newer than generation `seen`. Returns `None` on
+    /// shutdown.
+    pub(super) fn wait(&self, seen: Option<u64>, is_paced: bool) -> Option<Work> {
         let mut state = self.state();
         loop {
             // The generation is incremented under this lock, so the value read here matches the

@@ -51,11 +51,11 @@ fn template_follows_clock_and_status_reports_expected_time() {
         ..paid(2)
     };
     let (miner, task) = mine(&node, config);
-    let first = miner.shared.wait(None).unwrap();
+    let first = miner.shared.wait(None, false).unwrap();
     let now = (node.clock)();
     assert_eq!(u64::from(first.template.time()), now);
     node.chain.clock.store(now + 7, Ordering::Relaxed);
-    let latest = || miner.shared.wait(None).unwrap().template;
+    let latest = || miner.shared.wait(None, false).unwrap().template;
     wait_until("the new time", || u64::from(latest().time()) == now + 7);
     assert_eq!(latest().parent(), first.template.parent());
 
@@ -137,7 +137,7 @@ fn stale_block_does_not_republish_current_template() {
     let now = (node.clock)();
     let easy = Template::assemble(&spec, parent, Vec::new(), PubkeyHash::ZERO, now).unwrap();
     let easy = Arc::new(easy);
-    let generation = || miner.shared.wait(None).unwrap().generation;
+    let generation = || miner.shared.wait(None, false).unwrap().generation;
     miner.shared.publish(Arc::clone(&easy));
     let first = generation();
     wait_until("a stale block", || miner.status().stale_blocks == 1);

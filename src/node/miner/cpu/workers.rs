@@ -81,14 +81,9 @@ pub(super) fn start(
 }
 
 fn run(shared: &SharedWork, mut worker: Worker, is_paced: bool, reports: &mpsc::Sender<Report>) {
-    let wait = if is_paced {
-        SharedWork::wait_paced
-    } else {
-        SharedWork::wait
-    };
     let mut seen = None;
     let mut tip = (BlockHash::ZERO, Instant::now());
-    while let Some(work) = wait(shared, seen) {
+    while let Some(work) = shared.wait(seen, is_paced) {
         seen = Some(work.generation);
         if tip.0 != work.template.parent() {
             tip = (work.template.parent(), Instant::now());

@@ -13,7 +13,7 @@ mod faucet;
 mod reorg;
 
 use std::collections::{HashSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 pub use auto::AutoMining;
 pub(crate) use faucet::faucet_payout;
@@ -21,6 +21,7 @@ use quarry_core::keys::{SecretKey, SighashCache, signed_script};
 use quarry_core::primitives::{
     Amount, BlockHash, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, Txid,
 };
+use quarry_core::util::sync::lock;
 pub(crate) use reorg::ReorgChanges;
 use tokio::sync::watch;
 
@@ -97,6 +98,7 @@ fn database(error: impl ToString) -> RegtestError {
 }
 
 /// State that all users of the tools share.
+/// Its locks ignore poisoning, because no update has steps that depend on each other.
 #[derive(Debug, Default)]
 pub(super) struct RegtestState {
     pub(super) settings: watch::Sender<AutoMining>,
@@ -114,11 +116,6 @@ impl RegtestState {
         lock(&self.held).clear();
         self.settings.send_replace(settings);
     }
-}
-
-/// Ignores poisoning, because no update of the state has steps that depend on each other.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The tools. Their methods block, and must be used on regtest only.

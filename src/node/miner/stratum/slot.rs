@@ -5,9 +5,10 @@
 //! connection to admit a new one. Low-difficulty shares are cheap, so the number of slots held by
 //! an IP group counts as well.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use quarry_core::util::sync::lock;
 use tokio_util::sync::CancellationToken;
 
 use super::limits::{FIRST_SHARE_TIMEOUT, SHARE_TIMEOUT};
@@ -16,6 +17,7 @@ use super::limits::{FIRST_SHARE_TIMEOUT, SHARE_TIMEOUT};
 #[derive(Debug)]
 pub(super) struct Slot {
     began: Duration,
+    /// Ignoring poison is safe, because each update is a single assignment.
     last_share: Mutex<Option<Duration>>,
     /// Cancelled to close the connection.
     pub(super) close: CancellationToken,
@@ -32,7 +34,7 @@ impl Slot {
 
     /// Records an accepted share.
     pub(super) fn record_share(&self, now: Duration) {
-        *self.last_share() = Some(now);
+        *lock(&self.last_share) = Some(now);
     }
 
     /// Returns whether the connection has gone without a share long enough to be evictable.
@@ -49,15 +51,8 @@ impl Slot {
     /// Returns the eviction rank, highest evicted first: whether the connection has never submitted
     /// a share, then the time since its last share (or since it connected).
     pub(super) fn idleness(&self, now: Duration) -> (bool, Duration) {
-        let last = *self.last_share();
+        let last = *lock(&self.last_share);
         let since = now.saturating_sub(last.unwrap_or(self.began));
         (last.is_none(), since)
-    }
-
-    /// Ignores lock poisoning, which is safe because each update is a single assignment.
-    fn last_share(&self) -> MutexGuard<'_, Option<Duration>> {
-        self.last_share
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }

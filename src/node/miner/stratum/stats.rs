@@ -16,7 +16,7 @@ use super::session::{Event, Now};
 const TIME_CONSTANT: Duration = Duration::from_secs(120);
 
 /// Statistics of one Stratum worker.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct WorkerInfo {
     /// The name given in `mining.authorize`.
     pub name: String,
@@ -253,17 +253,7 @@ impl StatsTable {
             info: WorkerInfo {
                 name: name.to_string(),
                 payout,
-                agent: String::new(),
-                connections: 0,
-                difficulty: 0.0,
-                hash_rate: 0.0,
-                accepted: 0,
-                stale: 0,
-                rejected: 0,
-                blocks_found: 0,
-                stale_blocks: 0,
-                best_share: 0.0,
-                last_share: None,
+                ..WorkerInfo::default()
             },
             rate: ShareRate::new(now.uptime),
             seen: now.uptime,

@@ -46,17 +46,6 @@ impl Store {
         }
     }
 
-    /// Reads the UTXOs of an address, ordered by outpoint.
-    ///
-    /// # Errors
-    /// Fails on an I/O error or a corrupt record.
-    pub(crate) fn address_coins(
-        &self,
-        hash: &PubkeyHash,
-    ) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
-        self.each_address_coin(hash).collect()
-    }
-
     /// Iterates over the UTXOs of an address, ordered by outpoint.
     pub(crate) fn each_address_coin(
         &self,
@@ -67,7 +56,7 @@ impl Store {
         self.address_entries(column, hash, start).map(move |entry| {
             let (key, value) = entry?;
             let outpoint = key.get(20..).and_then(keys::parse_outpoint);
-            let outpoint = outpoint.ok_or_else(|| malformed(column, &key))?;
+            let outpoint = outpoint.ok_or_else(|| StorageError::malformed(column, &key))?;
             Ok((outpoint, codec::decode(column, &key, &value)?))
         })
     }
@@ -97,22 +86,9 @@ impl Store {
             .map(|entry| history_entry(&entry?))
     }
 
-    /// Reads a page of an address's history, newest first: up to `count` transactions before the
-    /// position `(height, index in block)`, or the newest ones if `before` is `None`. The cost does
-    /// not depend on the length of the history.
-    ///
-    /// # Errors
-    /// Fails on an I/O error or a corrupt record.
-    pub(crate) fn history_before(
-        &self,
-        hash: &PubkeyHash,
-        before: Option<(u32, u32)>,
-        count: usize,
-    ) -> Result<Vec<HistoryEntry>, StorageError> {
-        self.each_history_before(hash, before).take(count).collect()
-    }
-
-    /// Like [`Self::history_before`], without a limit.
+    /// Iterates over an address's history, newest first: from before the position `(height, index in
+    /// block)`, or from the newest if `before` is `None`. The cost of starting does not depend on the
+    /// length of the history.
     pub(crate) fn each_history_before(
         &self,
         hash: &PubkeyHash,
@@ -152,15 +128,11 @@ impl Store {
 }
 
 fn history_entry((key, value): &Entry) -> Result<HistoryEntry, StorageError> {
-    parse_history(key, value).ok_or_else(|| malformed(column::ADDRESS_HISTORY, key))
+    parse_history(key, value).ok_or_else(|| StorageError::malformed(column::ADDRESS_HISTORY, key))
 }
 
 /// Parses an address history entry.
 pub(super) fn parse_history(key: &[u8], value: &[u8]) -> Option<HistoryEntry> {
     let (height, index) = keys::parse_address_history(key)?;
     Some((height, index, Txid::from_bytes(value.try_into().ok()?)))
-}
-
-fn malformed(column: &'static str, key: &[u8]) -> StorageError {
-    StorageError::corrupt(column, key, "malformed entry".into())
 }

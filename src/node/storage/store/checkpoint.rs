@@ -29,10 +29,7 @@ impl Store {
         self.db.disable_file_deletions()?;
         let copied = copy_files(&self.path, dir);
         self.db.enable_file_deletions()?;
-        copied.map_err(|source| StorageError::Io {
-            path: dir.to_owned(),
-            reason: source.to_string(),
-        })
+        copied.map_err(|source| StorageError::io(dir, &source))
     }
 }
 

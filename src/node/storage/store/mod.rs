@@ -9,7 +9,7 @@ mod snapshot;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 pub(crate) use active_blocks::StoredBlock;
 pub(crate) use addresses::HistoryEntry;
@@ -19,6 +19,7 @@ use quarry_core::primitives::{
     Transaction, Txid,
 };
 use quarry_core::util::log;
+use quarry_core::util::sync::lock;
 pub(crate) use repair::{Difference, Scan};
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
@@ -88,10 +89,7 @@ impl Store {
     /// [`StorageError::InUse`], a newer, older or missing schema version, another network, or an
     /// I/O error.
     pub fn open(path: &Path, id: &ChainId, spec: &str) -> Result<Self, StorageError> {
-        std::fs::create_dir_all(path).map_err(|source| StorageError::Io {
-            path: path.to_owned(),
-            reason: source.to_string(),
-        })?;
+        std::fs::create_dir_all(path).map_err(|source| StorageError::io(path, &source))?;
         let mut options = database_options();
         let write_buffers = Some(WriteBuffers::install(&mut options));
         let columns =
@@ -130,19 +128,16 @@ impl Store {
             .map(u32::from_be_bytes)
             .map_err(|_| StorageError::corrupt(column::META, meta::SCHEMA, "not 4 bytes".into()))?;
         let known = SCHEMA_VERSION;
-        match found.cmp(&known) {
-            std::cmp::Ordering::Greater => {
-                return Err(StorageError::NewerSchema {
-                    path: path(),
-                    found,
-                    known,
-                });
-            }
-            std::cmp::Ordering::Less if found < UPGRADABLE_SCHEMA => {
-                let reason = format!("no release has written schema version {found}");
-                return Err(StorageError::corrupt(column::META, meta::SCHEMA, reason));
-            }
-            std::cmp::Ordering::Less | std::cmp::Ordering::Equal => {}
+        if found > known {
+            return Err(StorageError::NewerSchema {
+                path: path(),
+                found,
+                known,
+            });
+        }
+        if found < UPGRADABLE_SCHEMA {
+            let reason = format!("no release has written schema version {found}");
+            return Err(StorageError::corrupt(column::META, meta::SCHEMA, reason));
         }
         if self.get(column::META, meta::CHAIN_ID)?.as_deref() != Some(&id.as_bytes()[..]) {
             let stored = self.get(column::META, meta::SPEC)?.unwrap_or_default();
@@ -396,12 +391,7 @@ impl Store {
     ) -> Result<Option<Transaction>, StorageError> {
         let undecodable =
             |error| StorageError::undecodable(column::BODIES, hash.as_bytes(), &error);
-        let last_body = || {
-            self.last_body
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-        };
-        let is_repeated = match &mut *last_body() {
+        let is_repeated = match &mut *lock(&self.last_body) {
             Some((last, Some(body))) if last == hash => {
                 return body.transaction(index).map_err(undecodable);
             }
@@ -415,7 +405,7 @@ impl Store {
         }
         let mut body = RawBlock::new(bytes).map_err(undecodable)?;
         let found = body.transaction(index).map_err(undecodable);
-        *last_body() = Some((*hash, Some(body)));
+        *lock(&self.last_body) = Some((*hash, Some(body)));
         found
     }
 
@@ -430,14 +420,9 @@ impl Store {
         let Some(bytes) = self.raw_body(hash)? else {
             return Ok(None);
         };
-        match Block::from_bytes_hashed(&bytes) {
-            Ok((block, txids)) => Ok(Some((block, txids, bytes.len()))),
-            Err(error) => Err(StorageError::undecodable(
-                column::BODIES,
-                hash.as_bytes(),
-                &error,
-            )),
-        }
+        let (block, txids) = Block::from_bytes_hashed(&bytes)
+            .map_err(|error| StorageError::undecodable(column::BODIES, hash.as_bytes(), &error))?;
+        Ok(Some((block, txids, bytes.len())))
     }
 
     /// Reads the undo data of an active-chain block.
@@ -572,23 +557,10 @@ impl Store {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn transaction(&self, txid: &Txid) -> Result<Option<TransactionRecord>, StorageError> {
-        let Some(entry) = self.get(column::TRANSACTIONS, txid.as_bytes())? else {
-            return Ok(None);
-        };
-        let record = entry.split_at_checked(32).and_then(|(block, index)| {
-            Some(TransactionRecord {
-                block: BlockHash::from_bytes(block.try_into().ok()?),
-                index: u32::from_be_bytes(index.try_into().ok()?),
-            })
-        });
-        match record {
-            Some(record) => Ok(Some(record)),
-            None => Err(StorageError::corrupt(
-                column::TRANSACTIONS,
-                txid.as_bytes(),
-                "malformed entry".into(),
-            )),
-        }
+        let malformed = || StorageError::malformed(column::TRANSACTIONS, txid.as_bytes());
+        self.get(column::TRANSACTIONS, txid.as_bytes())?
+            .map(|entry| TransactionRecord::parse(&entry).ok_or_else(malformed))
+            .transpose()
     }
 
     /// Writes a value without adding a checksum, for corruption tests.

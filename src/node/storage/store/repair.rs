@@ -3,6 +3,7 @@
 //!
 //! `chain::reindex` and `chain::verify` interpret the results.
 
+use itertools::{EitherOrBoth, Itertools};
 use quarry_core::primitives::{BlockHeader, HEADER_LEN};
 
 use super::addresses::parse_history;
@@ -216,11 +217,7 @@ impl Store {
         &self,
     ) -> impl Iterator<Item = Result<(Txid, TransactionRecord), StorageError>> {
         self.parsed_entries(column::TRANSACTIONS, |key, value| {
-            let (block, index) = value.split_at_checked(32)?;
-            let record = TransactionRecord {
-                block: BlockHash::from_bytes(block.try_into().ok()?),
-                index: u32::from_be_bytes(index.try_into().ok()?),
-            };
+            let record = TransactionRecord::parse(value)?;
             Some(Ok((Txid::from_bytes(key.try_into().ok()?), record)))
         })
     }
@@ -255,13 +252,7 @@ impl Store {
     ) -> impl Iterator<Item = Result<T, StorageError>> {
         self.entries(column, IteratorMode::Start).map(move |entry| {
             let (key, value) = entry?;
-            parse(&key, &value).unwrap_or_else(|| {
-                Err(StorageError::corrupt(
-                    column,
-                    &key,
-                    "malformed entry".into(),
-                ))
-            })
+            parse(&key, &value).unwrap_or_else(|| Err(StorageError::malformed(column, &key)))
         })
     }
 
@@ -383,46 +374,30 @@ impl Store {
         let mut found = Vec::new();
         let mut total = 0;
         for name in DERIVED {
-            let mut actual_entries = self.db.iterator_cf(self.column(name), IteratorMode::Start);
-            let mut expected_entries = expected
-                .db
-                .iterator_cf(expected.column(name), IteratorMode::Start);
-            let mut left = actual_entries.next().transpose()?;
-            let mut right = expected_entries.next().transpose()?;
-            loop {
-                let order = match (&left, &right) {
-                    (None, None) => break,
-                    (Some(_), None) => std::cmp::Ordering::Less,
-                    (None, Some(_)) => std::cmp::Ordering::Greater,
-                    (Some((left_key, _)), Some((right_key, _))) => left_key.cmp(right_key),
+            let [actual, expected] = [self, expected].map(|store| {
+                store
+                    .db
+                    .iterator_cf(store.column(name), IteratorMode::Start)
+            });
+            // An error sorts first, so that it ends the comparison at once.
+            let pairs = actual.merge_join_by(expected, |left, right| {
+                let (left, right) = (left.as_ref().ok(), right.as_ref().ok());
+                left.map(|it| &it.0).cmp(&right.map(|it| &it.0))
+            });
+            for pair in pairs {
+                let (entry, what) = match pair {
+                    EitherOrBoth::Left(left) => (left?, "should not be there"),
+                    EitherOrBoth::Right(right) => (right?, "is missing"),
+                    EitherOrBoth::Both(Ok(left), Ok(right)) if left == right => continue,
+                    EitherOrBoth::Both(left, _) => (left?, "has another value"),
                 };
-                let entry = match order {
-                    std::cmp::Ordering::Less => {
-                        left.as_ref().map(|entry| (entry, "should not be there"))
-                    }
-                    std::cmp::Ordering::Greater => {
-                        right.as_ref().map(|entry| (entry, "is missing"))
-                    }
-                    std::cmp::Ordering::Equal if left != right => {
-                        left.as_ref().map(|entry| (entry, "has another value"))
-                    }
-                    std::cmp::Ordering::Equal => None,
-                };
-                if let Some(((key, _), what)) = entry {
-                    total += 1;
-                    if found.len() < max {
-                        found.push(Difference {
-                            column: name,
-                            key: hex::encode(key),
-                            what,
-                        });
-                    }
-                }
-                if order.is_le() {
-                    left = actual_entries.next().transpose()?;
-                }
-                if order.is_ge() {
-                    right = expected_entries.next().transpose()?;
+                total += 1;
+                if found.len() < max {
+                    found.push(Difference {
+                        column: name,
+                        key: hex::encode(entry.0),
+                        what,
+                    });
                 }
             }
         }
