@@ -275,7 +275,8 @@ impl Import<'_> {
                 self.count.add(outcome);
             }
         }
-        let (file, Count { new, known }) = (self.file.display(), self.count);
+        let file = self.file.display();
+        let Count { new, known } = self.count;
         error.map_message(|reason| {
             format!(
                 "cannot import {file}: {reason} ({new} new and {known} known blocks were processed)"
