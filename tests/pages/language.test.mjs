@@ -7,6 +7,10 @@ import {
   tr,
   trCount,
 } from "../../src/pages/assets/common/language.js";
+import { Ballot } from "../../src/pages/assets/student/question.js";
+import { texts } from "./support.mjs";
+
+Object.defineProperty(globalThis, "navigator", { value: { languages: ["pl"] } });
 
 /** Returns the files with this ending below a directory of src, as one text. */
 function read(directory, ending) {
@@ -40,11 +44,26 @@ test("a language has its own plural forms, and a missing string stays English", 
   const strings = { "{count} blocks": { one: "blok", few: "{count} bloki", other: "{count} bloków" } };
   const polish = { code: "pl", strings, languages: [{ code: "pl" }] };
   t.mock.method(globalThis, "fetch", async () => Response.json(polish));
-  Object.defineProperty(globalThis, "navigator", { value: { languages: ["pl"] } });
   await loadLanguage();
   const counts = [1, 2, 5].map((count) => trCount("{count} blocks", "{count} block", count));
   assert.deepEqual(counts, ["blok", "2 bloki", "5 bloków"]);
   assert.equal(trCount("{count} coins", "{count} coin", 1), "1 coin");
   assert.equal(tr("Pay {name} {other}", { name: "{name}$&" }), "Pay {name}$& {other}");
   assert.equal(tr("constructor"), "constructor");
+});
+
+test("a failed answer is explained in words in another language", async (t) => {
+  const polish = { code: "pl", strings: {}, languages: [{ code: "pl" }] };
+  t.mock.method(globalThis, "fetch", async () => Response.json(polish));
+  await loadLanguage();
+  const lesson = { caption: { step: 1, question: { text: "Which?", choices: ["A"] } }, open: true };
+  const session = { me: { lesson }, post: () => Promise.reject(new Error("no answer")) };
+  const ballot = new Ballot(session, () => {});
+  await new Promise((resolve) => {
+    ballot.onChange = resolve;
+    const [, [button]] = ballot.view(lesson).children;
+    button.props.onclick();
+  });
+  const [result] = texts(ballot.view(lesson), ".result");
+  assert.match(result, /^That did not work.*No answer\. Tap your answer again/);
 });

@@ -62,7 +62,7 @@ export class Ballot {
     const advice = choice
       ? tr("Your answer is in. You can still change it.")
       : tr("Tap your answer.");
-    const failure = this.#error ? `${explain(this.#error)} ${tr("Tap your answer again.")}` : "";
+    const failure = this.#error ? [explain(this.#error), " ", tr("Tap your answer again.")] : null;
     return h(
       "div",
       { id: "question", key: `question ${step}`, role: "group", "aria-labelledby": "asked" },
