@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use quarry_core::consensus::Retarget;
+use quarry_core::consensus::{ChainSpec, Retarget};
 use quarry_core::util::sync::lock;
 use quarry_node::rpc::results::{GetBlockchainInfo, GetMiningInfo};
 use quarry_sim::error::LabError;
@@ -187,8 +187,9 @@ impl Reconciler {
             let work = work as u64;
             cluster.log.push(Event::Difficulty { work });
         }
-        // Whatever has raised the difficulty of a paced network, such as a guest, must not last.
-        if first.attached.as_ref().is_some_and(|node| node.is_paced()) {
+        // Whatever has raised the difficulty of such a network, such as a guest, must not last.
+        let own_rate = first.attached.as_ref().and_then(|node| node.own_rate());
+        if own_rate.is_some_and(|rate| is_paced_for_genesis(&cluster.config.chain, rate)) {
             work = cluster.config.chain.initial_work();
         }
         let interval = cluster.config.interval();
@@ -247,5 +248,21 @@ impl Reconciler {
                 .filter(|found| *found != Convergence::Pending)
         })?;
         Ok(found.unwrap_or(Convergence::Pending))
+    }
+}
+
+/// Whether `rate`, which may have been rounded up, is at most what the genesis difficulty needs.
+fn is_paced_for_genesis(chain: &ChainSpec, rate: f64) -> bool {
+    rate * f64::from(chain.target_spacing) <= 1.01 * chain.initial_work()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_with_a_higher_rate_keeps_the_current_difficulty() {
+        let paced = [0.0, 209_716.0, 2e6].map(|rate| is_paced_for_genesis(&ChainSpec::dev(), rate));
+        assert_eq!(paced, [true, true, false]);
     }
 }

@@ -133,9 +133,9 @@ impl RunningNode {
         self.configured.allowedpeers.is_some()
     }
 
-    /// Whether the node was started with a hash rate.
-    pub(crate) const fn is_paced(&self) -> bool {
-        self.configured.hashrate.is_some()
+    /// Returns the hash rate with which the node was started.
+    pub(crate) const fn own_rate(&self) -> Option<f64> {
+        self.configured.hashrate
     }
 
     /// Returns the node's peers, or none if it does not respond.
