@@ -7,6 +7,7 @@ use quarry_core::util::{build, format};
 use quarry_sim::error::LabError;
 use quarry_sim::model::config::BackendKind;
 use quarry_sim::model::topology::Topology;
+use quarry_sim::report::files::is_sweep_column;
 use quarry_sim::report::record_level::RecordLevel;
 use quarry_sim::report::run::Results;
 use quarry_sim::report::run_files::RunFiles;
@@ -90,6 +91,11 @@ impl Plan {
             points,
             status: Status::Passed,
         };
+        if let Some(key) = sweep.keys.iter().find(|key| is_sweep_column(key)) {
+            return Err(LabError::invalid(format!(
+                "the results have a column `{key}` of their own; rename that parameter"
+            )));
+        }
         Ok((plan, sweep))
     }
 

@@ -47,3 +47,9 @@ pub(super) const RUN_COLUMNS: &str = "run_seed,status,overloaded,blocks_found,st
     best_height,reorgs,deepest_reorg,median_delay,p95_delay,largest_block,warnings,adjusted_theory";
 /// The last columns of `runs.csv`, after those of the measured factors.
 pub(super) const LAST_RUN_COLUMNS: &str = "difficulty,mean_delay,p90_delay,p99_delay";
+
+/// Whether a sweep's files have a column `name` besides those of the swept keys.
+pub fn is_sweep_column(name: &str) -> bool {
+    let lists = ["run", RESULT_COLUMNS, RUN_COLUMNS, LAST_RUN_COLUMNS];
+    lists.join(",").split(',').any(|column| column == name)
+}

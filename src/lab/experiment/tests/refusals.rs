@@ -261,3 +261,9 @@ fn sweep_that_changes_more_or_less_than_its_keys_is_refused() {
         ],
     ]);
 }
+
+#[test]
+fn swept_parameter_cannot_hide_a_column() {
+    let text = "parameters.value = 1\nnetwork.seed = '$value'";
+    assert_refused(&[[text, "value=1,2", "a column `value`", text, "value=2"]]);
+}
