@@ -181,7 +181,7 @@ pub(super) fn share_lines(endpoint: &Endpoint, status: &Status) -> impl Iterator
     let open = endpoint.listen.filter(|listen| !listen.ip().is_loopback());
     let first = match &status.class {
         Some(_) => open.map(|listen| {
-            format!("The lab listens on the LAN ({listen}): anyone who can reach it can watch")
+            format!("The lab listens on the LAN ({listen}): anyone with the code can watch")
         }),
         None => endpoint
             .share_url()
