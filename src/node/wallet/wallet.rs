@@ -21,6 +21,7 @@ use super::keychain::encryption::KdfParams;
 use super::keychain::hd;
 use super::keychain::mnemonic::{self, Entropy};
 use super::keychain::secrets::{Unlocked, checked_plain_secret, put_secret};
+use super::paths::three_files;
 use super::persist::address_index::AddressIndex;
 use super::persist::format::WalletFile;
 use super::persist::history::History;
@@ -223,6 +224,10 @@ impl Wallet {
         self.reload()?;
         WriteLock::for_backup(copy.as_ref(), |lock| {
             check_vacant(lock, &self.file.id)?;
+            // The records that an earlier backup has left are outdated, and would win in a merge.
+            for old in three_files(lock.path()).iter().filter(|it| it.exists()) {
+                std::fs::remove_file(old).map_err(|source| io::io_error("remove", old, source))?;
+            }
             self.copy_to(lock, &mut self.file.clone()).map(drop)
         })
     }

@@ -78,6 +78,24 @@ fn restoring_a_backup_keeps_a_newer_history() {
 }
 
 #[test]
+fn backup_replaces_what_an_earlier_one_has_left() {
+    let (dir, mut wallet) = plain();
+    let copy = dir.path().join("copy.json");
+    append(&wallet, CHAIN, 1);
+    let sent = Outgoing::new((*record(1).tx).clone(), 9);
+    let recorded = wallet.record_outgoing(CHAIN, &[sent], None, |_| false);
+    recorded.expect("writable");
+    wallet.back_up(&copy).expect("vacant");
+    wallet.roll_back(&CHAIN, None, true).expect("writable");
+    append(&wallet, CHAIN, 3);
+    fs::remove_file(&copy).expect("the file exists");
+    wallet.back_up(&copy).expect("vacant");
+    let backup = Wallet::open(&copy).expect("open");
+    assert_eq!(read(&backup, CHAIN), [record(3)]);
+    assert_eq!(backup.outgoing(&CHAIN).count(), 0);
+}
+
+#[test]
 fn no_backup_is_restored_beside_the_history_of_a_moved_wallet() {
     let ((_dir, moved), (_other_dir, other)) = (plain(), plain());
     append(&moved, CHAIN, 1);
