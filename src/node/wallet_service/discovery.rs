@@ -169,18 +169,12 @@ fn discover_derived(
 ) -> Result<Option<Vec<PubkeyHash>>, Error> {
     let (coin_type, mut may_be_used) = (view.spec().coin_type, view.history_filter());
     let (mut tried, mut failure) = (Vec::new(), Ok(()));
-    let used = wallet.undiscovered(coin_type, gap, |hash| {
+    let added = wallet.discover(coin_type, gap, |hash| {
         tried.push(*hash);
         may_be_used(hash)
             && db_read(view.has_history(hash)).map_err(|it| failure = Err(it)) == Ok(true)
     })?;
-    failure?;
-    if used.is_empty() {
-        return Ok(Some(tried));
-    }
-    let used: BTreeSet<PubkeyHash> = used.into_iter().collect();
-    wallet.discover(coin_type, gap, |hash| used.contains(hash))?;
-    Ok(None)
+    failure.map(|()| (added == 0).then_some(tried))
 }
 
 fn discover_imported(

@@ -29,6 +29,7 @@ pub(super) fn create_wallet(context: &Context) -> CliResult {
         KdfParams::DEFAULT,
     )
     .and_then(|mut wallet| {
+        wallet.ensure_account(context.spec.coin_type)?;
         wallet.discover(context.spec.coin_type, LOOKAHEAD, |hash| {
             hashes.contains(hash)
         })

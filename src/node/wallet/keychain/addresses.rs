@@ -124,32 +124,27 @@ impl Wallet {
             .filter(|(import, index)| self.is_unrevealed_import(*import, *index))
             .collect();
         let paid: BTreeSet<&PubkeyHash> = paid.iter().collect();
-        let in_lookahead = paid.iter().any(|hash| !self.watches(coin_type, hash))
-            && !(self.undiscovered(coin_type, LOOKAHEAD, |hash| paid.contains(hash))?).is_empty();
-        if imports.is_empty() && !in_lookahead {
-            return Ok(false);
-        }
-        self.modify(|file, unlocked| {
-            for (import, index) in imports {
-                if let Some(record) = file.imports.get_mut(import) {
-                    record.mark_used(index.saturating_add(1), |it| {
-                        unlocked.as_deref()?.decrypt_import(it)
-                    });
+        let is_beyond = paid.iter().any(|hash| !self.watches(coin_type, hash));
+        if !imports.is_empty() {
+            self.modify(|file, unlocked| {
+                for (import, index) in imports {
+                    if let Some(record) = file.imports.get_mut(import) {
+                        record.mark_used(index.saturating_add(1), |it| {
+                            unlocked.as_deref()?.decrypt_import(it)
+                        });
+                    }
                 }
-            }
-            if in_lookahead {
-                let account = account(file, unlocked, coin_type)?;
-                reveal_used(account, LOOKAHEAD, &mut |hash: &PubkeyHash| {
-                    paid.contains(hash)
-                })?;
-            }
-            Ok(())
-        })?;
+                Ok(())
+            })?;
+        }
+        if is_beyond {
+            self.discover(coin_type, LOOKAHEAD, |hash| paid.contains(hash))?;
+        }
         Ok(self.address_index.len() > before)
     }
 
     /// Runs gap-limit discovery, typically after [`restore`](Self::restore), and returns the number
-    /// of addresses added.
+    /// of addresses added. It finds none without an [account](Self::ensure_account).
     ///
     /// Each branch is revealed up to the last address for which `is_used` returns `true`. The scan
     /// stops after `gap` consecutive unused addresses; a long change branch has a larger
@@ -164,31 +159,27 @@ impl Wallet {
         gap: u32,
         mut is_used: impl FnMut(&PubkeyHash) -> bool,
     ) -> Result<usize, WalletError> {
+        let Some(known) = self.file.account(coin_type) else {
+            return Ok(0);
+        };
+        let (mut ends, mut added) = (Vec::new(), 0);
+        for branch in Branch::ALL {
+            let end = used_beyond(known, branch, gap, &mut is_used)?;
+            added += (end - known.next(branch)) as usize;
+            ends.push((branch, end));
+        }
+        if added == 0 {
+            return Ok(0);
+        }
         self.modify(|file, unlocked| {
             let account = account(file, unlocked, coin_type)?;
-            reveal_used(account, gap, &mut is_used)
-        })
-    }
-
-    /// Returns the used addresses that [`discover`](Self::discover) would add to an existing
-    /// account, without changing the wallet.
-    ///
-    /// # Errors
-    /// [`WalletError::Derivation`].
-    pub(crate) fn undiscovered(
-        &self,
-        coin_type: u32,
-        gap: u32,
-        mut is_used: impl FnMut(&PubkeyHash) -> bool,
-    ) -> Result<Vec<PubkeyHash>, WalletError> {
-        let mut found = Vec::new();
-        let mut collect = |hash: &PubkeyHash| is_used(hash).then(|| found.push(*hash)).is_some();
-        if let Some(account) = self.file.account(coin_type) {
-            for branch in Branch::ALL {
-                used_beyond(account, branch, gap, &mut collect)?;
+            for (branch, end) in ends {
+                for _ in account.next(branch)..end {
+                    account.add(branch, unix_now())?;
+                }
             }
-        }
-        Ok(found)
+            Ok(added)
+        })
     }
 
     /// Returns a coin type's revealed addresses, including change: HD addresses, oldest first, then
@@ -407,23 +398,6 @@ fn account<'a>(
         }
     };
     Ok(&mut file.accounts[at])
-}
-
-/// Reveals each branch up to its last used address. Returns the number of addresses added.
-fn reveal_used(
-    account: &mut Account,
-    gap: u32,
-    is_used: &mut impl FnMut(&PubkeyHash) -> bool,
-) -> Result<usize, WalletError> {
-    let before = account.addresses.len();
-    for branch in Branch::ALL {
-        let first = account.next(branch);
-        let found = used_beyond(account, branch, gap, is_used)?;
-        for _ in first..found {
-            account.add(branch, unix_now())?;
-        }
-    }
-    Ok(account.addresses.len() - before)
 }
 
 /// Returns the index after a branch's last used address, but at least its next unrevealed index.

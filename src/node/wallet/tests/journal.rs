@@ -330,20 +330,16 @@ fn change_gap_grows_and_covers_lost_journal() {
     assert!(Wallet::open(&path).expect("open").owns(&in_journal[49]));
     fs::remove_file(journal_of(&wallet)).expect("the file exists");
     let mut alone = Wallet::open(&path).expect("open");
-    let is_paid = |hash: &PubkeyHash| *hash == in_journal[49];
-    let missing = |wallet: &Wallet| {
-        wallet
-            .undiscovered(COIN_TYPE, LOOKAHEAD, is_paid)
-            .expect("derived")
-    };
-    assert_eq!(missing(&alone), [in_journal[49]]);
-    assert_eq!(
-        alone
-            .discover(COIN_TYPE, LOOKAHEAD, is_paid)
-            .expect("writable"),
-        50
-    );
-    assert!(missing(&alone).is_empty());
+    for missing in [50, 0] {
+        let mut tried = 0;
+        let added = alone.discover(COIN_TYPE, LOOKAHEAD, |hash| {
+            tried += 1;
+            *hash == in_journal[49]
+        });
+        assert_eq!(added.expect("writable"), missing);
+        assert_eq!(tried, missing + 2 * LOOKAHEAD as usize, "each address once");
+        assert!(alone.owns(&in_journal[49]));
+    }
 }
 
 #[test]

@@ -274,6 +274,7 @@ fn discovery_bridges_gaps_below_the_limit() {
         let (_dir, path) = temp_wallet_path();
         let mut restored =
             Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
+        restored.ensure_account(COIN_TYPE).expect("writable");
         let count = restored
             .discover(COIN_TYPE, crate::wallet::LOOKAHEAD, |hash| {
                 used.contains(hash) || *hash == change

@@ -46,6 +46,7 @@ fn phrase_finds_each_address_of_a_network_however_many_another_has_drawn() {
     let ((_other_dir, path), phrase) = (temp_wallet_path(), wallet.recovery_phrase().unwrap());
     let mut restored = Wallet::restore(path, no_data_dir(), &phrase, None, cheap()).unwrap();
     let is_paid = |hash: &PubkeyHash| paid.contains(hash);
+    restored.ensure_account(COIN_TYPE).unwrap();
     restored.discover(COIN_TYPE, LOOKAHEAD, is_paid).unwrap();
     assert!(paid.iter().all(|hash| restored.owns(hash)));
 }

@@ -357,6 +357,7 @@ fn unconfirmed_change_is_found_without_the_journal() {
     let mut large = Wallet::create(dir.join("large.json"), None).expect("writable directory");
     // No receiving address is used, and 2,000 change addresses are. The journal then holds up to 31
     // new ones.
+    large.ensure_account(1).expect("writable directory");
     let mut asked = 0;
     let found = large.discover(1, crate::wallet::LOOKAHEAD, |_| {
         asked += 1;
