@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use libp2p::identity::Keypair;
 use quarry_core::consensus::ChainSpec;
-use quarry_core::primitives::{Transaction, Txid};
+use quarry_core::primitives::{Block, Transaction, Txid};
 use quarry_node::mempool::TxSource;
 use quarry_node::wire::{
-    BlockGossip, CompactBlock, MempoolPage, MempoolRequest, Request, Response, Status,
-    decode_transaction_batch, encode_transaction_batch,
+    BlockGossip, CompactBlock, HintedBlocks, MempoolPage, MempoolRequest, Request, Response,
+    Status, decode_transaction_batch, encode_transaction_batch,
 };
 use test_support::block::{signed, to_us};
 use test_support::node::{Node, OwnCoin, agree, all_hold, holds_within, pay, spec, until};
@@ -68,6 +68,18 @@ fn with_this_digest(node: &Node, digest: u64) -> Responder {
 fn batch(node: &Node, transactions: &[Transaction]) -> Rpc {
     let data = encode_transaction_batch(transactions, 0);
     Rpc::message(&topic(node, "txs"), data)
+}
+
+fn compact(block: &Block, nonce: u64) -> CompactBlock {
+    let mut compact = CompactBlock {
+        header: block.header,
+        coinbase: block.transactions[0].clone(),
+        nonce,
+        short_ids: Vec::new(),
+    };
+    let (key, others) = (compact.key(), &block.transactions[1..]);
+    compact.short_ids = others.iter().map(|tx| key.short_id(&tx.txid())).collect();
+    compact
 }
 
 /// The gossip that a peer has received, in order: each transaction's ID, and `None` for a block.
@@ -131,14 +143,7 @@ async fn payments_and_blocks_pass_a_node_in_order_and_without_a_request() {
         let chain = chain_from(coin, 26);
         let (before, after) = chain.split_at(25);
         let block = miner.mine_payments(1, before.to_vec()).await;
-        let mut compact = CompactBlock {
-            header: block.header,
-            coinbase: block.transactions[0].clone(),
-            nonce,
-            short_ids: Vec::new(),
-        };
-        let key = compact.key();
-        compact.short_ids = before.iter().map(|tx| key.short_id(&tx.txid())).collect();
+        let compact = compact(&block, nonce);
         let compact = Rpc::block(&topic(&node, "blocks"), &BlockGossip::Compact(compact));
         let messages = [batch(&node, before), compact, batch(&node, after)];
         let rpc = Rpc {
@@ -294,4 +299,83 @@ async fn mempools_converge_between_different_tips() {
     assert_ne!(first.tip(), second.tip());
     first.stop().await;
     second.stop().await;
+}
+
+/// Gossip that waited behind transactions can still arrive before the response.
+#[tokio::test(flavor = "multi_thread")]
+async fn requested_compact_block_is_dropped_if_the_block_has_arrived_meanwhile() {
+    let miner = start(&[]).await;
+    let chain = chain_from(miner.mine_coins(0, 1).await[0], 20);
+    let node = start(&[&miner]).await;
+    agree("the coins arrive", &[&node, &miner]).await;
+    miner.network.set_active(false).await;
+    until("the link is cut", || node.peers() + miner.peers() == 0).await;
+    let submitted = node.mempool.submit(chain[0].clone(), TxSource::Local);
+    submitted.await.expect("it is valid");
+    let block = miner.mine_payments(1, chain).await;
+    let (receiver, serve) = (node.chain.clone(), with_digest(&miner));
+    let serve = Arc::new(move |request: &Request| match request {
+        Request::Blocks { compact: true, .. } => {
+            let submit = || futures::executor::block_on(receiver.submit_block(block.clone()));
+            tokio::task::block_in_place(submit).expect("it is valid");
+            Some(Response::HintedBlocks(HintedBlocks {
+                blocks: Vec::new(),
+                is_unmetered: false,
+                compact: Some(Box::new(compact(&block, 1))),
+            }))
+        }
+        other => serve(other),
+    });
+    let peer = MockPeer::connect(node.socket(), &Keypair::generate_ed25519(), serve).await;
+    agree("the block arrives", &[&node, &miner]).await;
+    settle().await;
+    let count = requests(&peer, |it| matches!(it, Request::BlockTransactions(_)));
+    assert_eq!(count, 0);
+    node.stop().await;
+    miner.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mempool_of_a_peer_that_lacks_many_confirmed_transactions_is_not_compared() {
+    let node = start(&[]).await;
+    let coins = node.mine_coins(0, 300).await;
+    let (before, serve) = (status(node.chain.reader()), with_this_digest(&node, 1));
+    let payments = coins.iter().map(|coin| pay(*coin, 1_000)).collect();
+    node.mine_payments(1, payments).await;
+    let lagging = Arc::new(move |request: &Request| match request {
+        Request::Status(_) => Some(Response::Status(Status {
+            mempool_digest: Some(1),
+            ..before.clone()
+        })),
+        other => serve(other),
+    });
+    let lagging = subscribe(&node, lagging).await;
+    let current = subscribe(&node, with_this_digest(&node, 1)).await;
+    let comparisons = |peer| requests(peer, |it| matches!(it, Request::Mempool(_)));
+    until("the other is compared", || comparisons(&current) > 0).await;
+    assert_eq!(comparisons(&lagging), 0);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn download_that_is_too_old_for_gossip_is_reported_at_once() {
+    let node = start(&[]).await;
+    let old = Arc::new(pay(node.mine_coins(0, 1).await[0], 1_000));
+    let observer = subscribe(&node, with_digest(&node)).await;
+    settle().await;
+    let serve = with_this_digest(&node, 1);
+    let serve = Arc::new(move |request: &Request| match request {
+        Request::Mempool(_) => Some(Response::Mempool(MempoolPage {
+            transactions: vec![Arc::clone(&old)],
+            ages: vec![7_200],
+            ..MempoolPage::default()
+        })),
+        other => serve(other),
+    });
+    let _source = subscribe(&node, serve).await;
+    let has_it = |it: &Request| matches!(it, Request::Status(it) if it.mempool_digest > Some(0));
+    let is_reported = async || observer.received(|it| it.requests.iter().any(has_it));
+    assert!(holds_within(BEFORE_THE_POLL, is_reported).await);
+    assert_eq!(received(&observer), []);
+    node.stop().await;
 }

@@ -138,7 +138,9 @@ impl AnnouncementResult {
 #[derive(Debug)]
 pub(crate) struct PageResult {
     pub(crate) misbehavior: Option<Misbehavior>,
-    /// The transactions that were added to the mempool, and are recent enough to gossip.
+    /// The number of transactions that were added to the mempool.
+    pub(crate) added: usize,
+    /// Those of them that are recent enough to gossip.
     pub(crate) new: Vec<Arc<Transaction>>,
     pub(crate) rejected: Vec<Rejection>,
     /// Our tip before the validation. A block that arrived meanwhile may have outdated `rejected`.

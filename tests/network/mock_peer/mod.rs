@@ -295,6 +295,6 @@ async fn serve(mut stream: Stream, responder: Responder, received: Arc<Mutex<Rec
 }
 
 fn request_protocol(name: &str) -> Option<Protocol> {
-    let is_it = |protocol: &Protocol| name.ends_with(&format!("/{}/1", protocol.name()));
+    let is_it = |protocol: &Protocol| name.contains(&format!("/{}/", protocol.name()));
     Protocol::ALL.into_iter().find(is_it)
 }

@@ -15,6 +15,7 @@ use super::transactions::TransactionRelay;
 use super::tx_validation::{self, is_orphan};
 use crate::mempool::MempoolHandle;
 use crate::network::context::{Context, Outgoing};
+use crate::network::peers::driver::status_exchange::report_tip;
 use crate::network::relay::gossip::QUEUE_TIME;
 use crate::network::relay::mempool_sync::{MempoolSync, PageRequest};
 use crate::network::relay::rejected::Rejected;
@@ -26,6 +27,9 @@ use crate::wire::{MempoolCursor, MempoolFilter, MempoolRequest, Request, Respons
 /// Maximum new transactions per page that we gossip. After a partition, other nodes may lack them;
 /// but a freshly started node should not echo a whole mempool.
 const MAX_ANNOUNCED_PER_PAGE: usize = 1_000;
+/// Maximum transactions in the blocks that a peer lacks, for a comparison with its mempool. It still
+/// has them, so we would download them all. Without any margin, quick blocks would prevent comparisons.
+const MAX_PEER_LAG: u64 = 250;
 
 /// Owns the mempool sync schedule and performs its requests.
 #[derive(Default)]
@@ -42,6 +46,11 @@ impl MempoolSyncDriver {
             let unbroadcast = ctx.mempool.with_unbroadcast(HashSet::clone);
             ctx.mempool.mark_broadcast(unbroadcast);
         }
+        let chain = ctx.chain.reader();
+        let heights = [chain.tip().height, status.best_height];
+        let [ours, theirs] = heights.map(|it| chain.transactions_up_to(it.min(heights[0])));
+        // The digest of an empty mempool is 0.
+        let digest = digest.map(|it| if ours > theirs + MAX_PEER_LAG { 0 } else { it });
         if let Some(peer) = ctx.peers.get_mut(id) {
             peer.is_basic &= digest.is_none();
             self.schedule.on_status(now, peer.key, is_trusted, digest);
@@ -170,6 +179,10 @@ impl MempoolSyncDriver {
         let orphans = page.rejected.iter().filter(|it| is_orphan(&it.error));
         relay.note_orphans(orphans.map(|it| it.txid), key);
         page.new.truncate(MAX_ANNOUNCED_PER_PAGE);
+        // Our new digest makes the other peers fetch what we do not gossip.
+        if page.added > page.new.len() && page.next.is_none() {
+            report_tip(ctx, None, &[]);
+        }
         relay.announce(page.new, Some(key));
         self.schedule.on_page(ctx.now(), key, page.next);
     }

@@ -65,9 +65,11 @@ pub(super) async fn validate_mempool_page(
     } = page;
     let from = TxSource::Peer(source.to_string().into());
     let results = mempool.submit_aged(transactions.clone(), ages.clone(), from);
+    let results = results.await;
+    let added = results.iter().flatten().filter(|it| it.newly).count();
     let (mut new, mut failed) = (Vec::new(), Vec::new());
     let ages = ages.into_iter().chain(std::iter::repeat(0));
-    for ((transaction, result), age) in transactions.into_iter().zip(results.await).zip(ages) {
+    for ((transaction, result), age) in transactions.into_iter().zip(results).zip(ages) {
         match result {
             Ok(accepted) if accepted.newly && age <= MAX_GOSSIP_AGE => new.push(transaction),
             Ok(_) => {}
@@ -77,6 +79,7 @@ pub(super) async fn validate_mempool_page(
     let is_invalid = failed.iter().any(|(_, error)| error.is_misbehavior());
     PageResult {
         misbehavior: is_invalid.then_some(Misbehavior::InvalidTransaction),
+        added,
         new,
         rejected: rejections(&mempool, failed).await,
         tip,

@@ -190,9 +190,14 @@ impl SyncDriver {
                 compact: Some(compact),
                 ..
             }) => {
-                if self.end_compact_request(request) != Some(compact.header.hash()) {
+                let hash = compact.header.hash();
+                // If gossip was faster, the mempool has already dropped the block's transactions.
+                let stored = ctx.chain.reader().header_info(&hash);
+                if self.end_compact_request(request) != Some(hash) {
                     self.on_request_failed(ctx, request, RequestFailure::Broken);
-                } else if let Some(peer) = self.machine.on_compact_block(request) {
+                } else if let Some(peer) = self.machine.on_compact_block(request)
+                    && stored.is_none_or(|it| it.tx_count.is_none())
+                {
                     ctx.emit(Effect::CompactBlock {
                         peer,
                         compact,
