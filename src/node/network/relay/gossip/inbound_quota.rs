@@ -187,7 +187,9 @@ impl InboundQuota {
             MESSAGE_COST + data.len() / DATA_DISCOUNT,
         );
         let is_admitted = !self.admitted.contains_key(&id) && self.admits(now, connection, cost);
-        if is_admitted {
+        // Gossipsub ignores a peer with a low score, whose message must not suppress the copies.
+        let score = |(peer, _): &(PeerId, _)| self.inner.peer_score(peer);
+        if is_admitted && self.quotas.get(&connection).and_then(score) >= Some(0.0) {
             self.admitted.insert(id, now);
         }
         is_admitted
@@ -318,6 +320,8 @@ impl NetworkBehaviour for InboundQuota {
 
 #[cfg(test)]
 mod tests {
+    use libp2p::core::ConnectedPoint;
+    use libp2p::swarm::behaviour::ConnectionEstablished;
     use quarry_core::primitives::ChainId;
 
     use super::super::build;
@@ -378,5 +382,27 @@ mod tests {
             assert_eq!((0..112).filter(is_admitted).count(), 1);
         }
         assert_eq!(gossip.admitted.len(), 1_000);
+    }
+
+    #[test]
+    fn message_of_a_graylisted_peer_suppresses_no_copy() {
+        let (mut gossip, id) = (gossip(), ConnectionId::new_unchecked);
+        let peers = [PeerId::random(), PeerId::random()];
+        gossip.on_swarm_event(FromSwarm::ConnectionEstablished(ConnectionEstablished {
+            peer_id: peers[0],
+            connection_id: id(0),
+            endpoint: &ConnectedPoint::Listener {
+                local_addr: Multiaddr::empty(),
+                send_back_addr: Multiaddr::empty(),
+            },
+            failed_addresses: &[],
+            other_established: 0,
+        }));
+        assert!(gossip.set_application_score(&peers[0], f64::NEG_INFINITY));
+        let topic = gossip.topics.blocks.hash();
+        for (number, peer) in peers.into_iter().enumerate() {
+            gossip.add_quota(ms(0), id(number), peer);
+            assert!(gossip.admits_message(ms(0), id(number), &topic, b"block"));
+        }
     }
 }
