@@ -10,7 +10,7 @@ use crate::error::LabError;
 use crate::model::action::{Action, Outcome, Payment, check_label};
 use crate::model::chain_event::simulated_outpoint;
 use crate::model::desired::DesiredState;
-use crate::model::event::{Event, Level, NodeState, Output};
+use crate::model::event::{Event, Level, Output};
 use crate::model::limits::{NO_TRANSACTIONS, NOT_WITH_TRANSACTIONS};
 use crate::model::payments::{Funding, with_fee};
 use crate::model::values::NodeRef;
@@ -175,14 +175,7 @@ fn set_up(world: &mut World, node: usize, is_up: bool, verb: &str) -> Outcome {
     let network = &mut world.network;
     network.nodes[node].is_up = is_up;
     network.payments.on_stop(node, &mut network.output);
-    world.report_node(
-        node,
-        if is_up {
-            NodeState::Up
-        } else {
-            NodeState::Stopped
-        },
-    );
+    world.report_node(node);
     world.follow_desired();
     let (number, name) = (node + 1, &world.desired.names[node]);
     Outcome::done(format!("{verb} node {number} ({name})"))
@@ -195,7 +188,7 @@ fn add(world: &mut World) -> Result<Outcome, LabError> {
     let before = world.desired.clone();
     let number = world.desired.add_node(None)?;
     world.network.add_node(shared);
-    world.report_node(number - 1, NodeState::Up);
+    world.report_node(number - 1);
     let network = &mut world.network;
     (network.output).tip(&network.blocks, number - 1, shared, shared);
     (network.payments).on_tip(

@@ -22,7 +22,7 @@ use crate::model::backend::{Backend, Operation, Update};
 use crate::model::chain::{BLOCK_WORK, EMPTY_BLOCK_SIZE, Retargeting};
 use crate::model::config::LabConfig;
 use crate::model::desired::DesiredState;
-use crate::model::event::{Event, NodeState};
+use crate::model::event::Event;
 
 /// The number of instants between two checks of whether the user has stopped the run.
 const STOP_INTERVAL: u32 = 1_024;
@@ -84,7 +84,7 @@ impl Simulator {
         let finds = Finds::new(options.finds.clone(), config.seed, block_time);
         let mut world = World::new(config, desired, network, finds, &options);
         for node in 0..world.network.nodes.len() {
-            world.report_node(node, NodeState::Up);
+            world.report_node(node);
             let (node, hash, height) = (node + 1, world.network.output.hash(0), 0);
             (world.network.output).record(Event::Tip { node, hash, height });
         }

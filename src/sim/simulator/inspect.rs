@@ -18,8 +18,7 @@ use crate::model::desired::DesiredState;
 use crate::model::details::{
     BlockTransaction, Details, Query, TransactionAtNode, TransactionState,
 };
-use crate::model::event::{Census, Event, GroupCensus, NodeState, TipCensus};
-use crate::model::names::color;
+use crate::model::event::{Census, Event, GroupCensus, TipCensus};
 
 /// Maximum number of tips that a census lists.
 const MAX_TIPS: usize = 16;
@@ -75,18 +74,7 @@ impl Simulator {
     pub fn describe(&self, node: usize, shown: &BTreeSet<usize>) -> Vec<Event> {
         let (network, tip) = (&self.world.network, self.world.tip(node - 1));
         let mut events = vec![
-            Event::Node {
-                node,
-                name: self.desired().names[node - 1].clone(),
-                color: color(node),
-                state: if network.nodes[node - 1].is_up {
-                    NodeState::Up
-                } else {
-                    NodeState::Stopped
-                },
-                explorer: None,
-                reason: None,
-            },
+            self.world.node_event(node - 1),
             Event::Tip {
                 node,
                 hash: network.output.hash(tip.block),

@@ -121,15 +121,24 @@ impl World {
         nodes.filter(|(_, node)| node.is_up).map(|(index, _)| index)
     }
 
-    pub(super) fn report_node(&mut self, node: usize, state: NodeState) {
-        self.network.output.record(Event::Node {
+    pub(super) fn node_event(&self, node: usize) -> Event {
+        Event::Node {
             node: node + 1,
             name: self.desired.names[node].clone(),
             color: color(node + 1),
-            state,
+            state: if self.network.nodes[node].is_up {
+                NodeState::Up
+            } else {
+                NodeState::Stopped
+            },
             explorer: None,
             reason: None,
-        });
+        }
+    }
+
+    pub(super) fn report_node(&mut self, node: usize) {
+        let event = self.node_event(node);
+        self.network.output.record(event);
     }
 
     /// Makes the links and the miners follow the desired state and the nodes that are up.
