@@ -1,10 +1,11 @@
 //! Compares the tips and the mempools of nodes, for the action `wait`.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::hash::Hash;
 use std::time::Duration;
 
+use itertools::Itertools;
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::format;
 use schemars::JsonSchema;
@@ -60,10 +61,7 @@ impl Wait {
 
 /// Describes the first node that differs from the most common view among those with the highest tip.
 fn difference<Tx: Ord + Hash>(side: &[NodeView<Tx>]) -> Option<String> {
-    let mut counts: HashMap<_, usize> = HashMap::new();
-    for view in side {
-        *counts.entry((view.tip, &view.mempool)).or_default() += 1;
-    }
+    let counts = side.iter().map(|view| (view.tip, &view.mempool)).counts();
     let usual = side
         .iter()
         .min_by_key(|view| Reverse((view.height, counts[&(view.tip, &view.mempool)])))?;

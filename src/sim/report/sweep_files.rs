@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::path::Path;
 
+use itertools::Itertools;
 use quarry_core::util::format::significant;
 
 use super::files::{LAST_RUN_COLUMNS, REPORT, RESULT_COLUMNS, RESULTS, RUN_COLUMNS, RUNS};
@@ -30,12 +31,8 @@ pub fn write_sweep(out: &Path, sweep: &Sweep) -> Result<(), LabError> {
     let cells =
         |texts: &[String]| -> String { texts.iter().map(|text| cell(text) + ",").collect() };
     let comparisons = (sweep.runs()).filter_map(|(_, _, run)| run.analysis.comparison.as_ref());
-    let mut factors = Vec::new();
-    for factor in comparisons.flat_map(|comparison| &comparison.factors) {
-        if !factors.contains(&factor.key.as_str()) {
-            factors.push(factor.key.as_str());
-        }
-    }
+    let factors = comparisons.flat_map(|comparison| &comparison.factors);
+    let factors: Vec<&str> = factors.map(|factor| factor.key.as_str()).unique().collect();
     let keys = cells(&sweep.keys);
     let measured: String = factors.iter().flat_map(|key| [",measured_", key]).collect();
     let mut results = Output::csv(out, RESULTS, format_args!("run,{keys}{RESULT_COLUMNS}"))?;

@@ -64,20 +64,18 @@ impl Scenario {
     fn blocks_for(&self, metric: Metric, value: f64) -> Option<f64> {
         let share = |role: &Role| self.config.nodes[role.node - 1].share;
         let trials_per_block = |role: &Role| {
-            let (
-                Kind::Race {
-                    confirmations,
-                    give_up,
-                },
-                share,
-            ) = (&role.kind, share(role))
+            let Kind::Race {
+                confirmations,
+                give_up,
+            } = role.kind
             else {
                 return 0.0;
             };
+            let share = share(role);
             // The pre-mined block, the confirmations, and a random walk to either bound.
-            let depth = f64::from(*give_up);
+            let depth = f64::from(give_up);
             let walk = (depth / (1.0 - 2.0 * share).abs()).min(depth * depth);
-            1.0 / (1.0 / share + f64::from(*confirmations) / (1.0 - share) + walk)
+            1.0 / (1.0 / share + f64::from(confirmations) / (1.0 - share) + walk)
         };
         let per_block = match metric {
             Metric::Blocks => 1.0,
@@ -90,8 +88,8 @@ impl Scenario {
 
     /// The most blocks per second that the scenario's hash rates and its difficulty allow.
     fn blocks_per_second(&self) -> f64 {
-        let factors = self.steps.iter().filter_map(|step| match &step.action {
-            Some(Action::HashRate { factor, .. }) => Some(factor.0),
+        let factors = self.actions().filter_map(|action| match action {
+            Action::HashRate { factor, .. } => Some(factor.0),
             _ => None,
         });
         let grow = |(total, most): (f64, f64), factor| (total * factor, most.max(total * factor));

@@ -39,18 +39,14 @@ pub(crate) struct Growth {
 
 impl Growth {
     fn add(&mut self, block: &Mined, is_own: bool) {
-        let GrowthPoint {
-            time,
-            counts,
-            own,
-            work,
-        } = &mut self.last;
-        *time = block.time;
+        let last = &mut self.last;
+        last.time = block.time;
         if !block.is_stale() {
-            (*own, *work) = (*own + u64::from(is_own), block.work);
+            last.own += u64::from(is_own);
+            last.work = block.work;
         }
-        counts[usize::from(block.is_stale())] += 1;
-        if (counts[0] + counts[1]) & self.mask != 0 {
+        last.counts[usize::from(block.is_stale())] += 1;
+        if (last.counts[0] + last.counts[1]) & self.mask != 0 {
             return;
         }
         self.points.push(self.last);

@@ -53,21 +53,18 @@ pub(super) fn validate(
         split_shares: 0,
     };
     let end = dry_run.end(&file.end, root.at("end"))?;
-    let steps = root.at("step").items().into_iter();
-    let steps: Vec<_> = (steps.map(|step| dry_run.step(step, &end))).collect::<Parsed<_>>()?;
+    let cursors = root.at("step").items();
+    let steps = cursors.iter().map(|step| dry_run.step(*step, &end));
+    let steps: Vec<_> = steps.collect::<Parsed<_>>()?;
     let mut asked = BTreeSet::new();
-    for (step, cursor) in steps.iter().zip(root.at("step").items()) {
+    for (step, cursor) in steps.iter().zip(&cursors) {
         let question = step.caption.as_ref().and_then(|it| it.question.as_ref());
         if question.is_some_and(|question| !asked.insert(&question.text)) {
             let reason = "an earlier step asks it too; reword it, so that both answers are kept";
             return Err(cursor.at("question").invalid(reason));
         }
     }
-    let last = root
-        .at("step")
-        .items()
-        .into_iter()
-        .rfind(|step| step.get("title").is_some());
+    let last = cursors.iter().rfind(|step| step.get("title").is_some());
     if let Some(answer) = last.and_then(|step| step.get("answer")) {
         return Err(
             answer.invalid("the next caption reveals the answer, so add a step with a `title`")
@@ -92,7 +89,7 @@ pub(super) fn validate(
             || config.model.block_size.is_some()
             || config.retargeting != Retargeting::None
         {
-            return Err(root.at("step").items()[first].problem(NOT_WITH_TRANSACTIONS));
+            return Err(cursors[first].problem(NOT_WITH_TRANSACTIONS));
         }
         config.model.signs_payments = true;
     }

@@ -142,9 +142,9 @@ pub(super) fn placement(
     reader: &mut InputReader<'_>,
     backend: BackendKind,
 ) -> Parsed<Option<Placement>> {
-    let mut rows = nodes.file.iter().flat_map(|file| &file.rows);
+    let rows = || nodes.file.iter().flat_map(|file| &file.rows);
     let is_used = !file.region.is_empty()
-        || rows.any(|(_, row)| row.region.as_deref().is_some_and(is_region))
+        || rows().any(|(_, row)| row.region.as_deref().is_some_and(is_region))
         || file.node.iter().any(|node| node.region.is_some());
     let Some(name) = file
         .network
@@ -158,13 +158,7 @@ pub(super) fn placement(
     let files = reader.inputs.files.len();
     let mut regions = table(name, reader, cursor)?;
     // All built-in tables have the same names, so choosing one changes only latencies and bandwidths.
-    let has_bandwidths = || {
-        nodes
-            .file
-            .iter()
-            .flat_map(|file| &file.rows)
-            .all(|(_, row)| row.bandwidth.iter().all(Option::is_some))
-    };
+    let has_bandwidths = || rows().all(|(_, row)| row.bandwidth.iter().all(Option::is_some));
     let gives_only_latencies = reader.inputs.files.len() == files
         && reader.is_flag(cursor)
         && nodes.file.is_some()
