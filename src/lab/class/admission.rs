@@ -83,7 +83,7 @@ impl JoinRequest {
             } else if !self.returning {
                 return Err(taken());
             }
-            state.devices.entry(id).or_default().last_claim = Some(class.now());
+            state.device(id).last_claim = Some(class.now());
             return Err(Reason::Waiting.because("Ask the teacher to let you back in."));
         }
         let network = state.network()?;
@@ -145,7 +145,7 @@ pub(crate) fn join(
     if has_returned {
         seat.replaced_hash.clone_from(&old_hash);
     }
-    let device = state.devices.entry(id).or_default();
+    let device = state.device(id);
     (device.address, device.last_request, device.last_claim) = (address, Some(class.now()), None);
     device.has_returned |= has_returned;
     drop(state);
@@ -167,10 +167,7 @@ pub(crate) fn join(
 pub(super) fn admit(class: &Class, nodes: &StudentNodes, ids: &[usize]) -> Result<(), LabError> {
     start_nodes(class, nodes)?;
     let prepared = thread::scope(|scope| {
-        let spawn = |id: &usize| {
-            let id = *id;
-            scope.spawn(move || prepare(class, nodes, id))
-        };
+        let spawn = |&id: &usize| scope.spawn(move || prepare(class, nodes, id));
         let is_unprepared = |id: &&usize| {
             class
                 .state()

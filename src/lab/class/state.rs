@@ -155,6 +155,10 @@ impl State {
         self.network.as_ref()?.members.get(&id)
     }
 
+    pub(super) fn device(&mut self, id: usize) -> &mut Device {
+        self.devices.entry(id).or_default()
+    }
+
     pub(super) fn is_paused(&self) -> bool {
         self.network.as_ref().is_some_and(|own| own.is_paused)
     }
@@ -189,7 +193,7 @@ impl State {
 
     /// Wakes the page of one student.
     pub(super) fn notify(&mut self, id: usize) {
-        let device = self.devices.entry(id).or_default();
+        let device = self.device(id);
         device.version.send_modify(|version| *version += 1);
     }
 

@@ -85,7 +85,7 @@ impl Student {
     pub(crate) fn new(class: &Arc<Class>, token: &str) -> Result<Self, Rejection> {
         let (mut state, now) = (class.state(), class.now());
         let id = state.identify(token)?;
-        let device = state.devices.entry(id).or_default();
+        let device = state.device(id);
         device.last_request = Some(now);
         Ok(Self {
             class: Arc::clone(class),
@@ -96,14 +96,7 @@ impl Student {
 
     /// Returns the student's page. If its version is still `after`, first waits a moment for a change.
     pub(crate) async fn page(&self, after: Option<&str>) -> Result<Page, Rejection> {
-        let mut version = (self
-            .class
-            .state()
-            .devices
-            .entry(self.id)
-            .or_default()
-            .version)
-            .subscribe();
+        let mut version = self.class.state().device(self.id).version.subscribe();
         let is_new = |version: &u64| Some(version.to_string().as_str()) != after;
         // After a timeout, the page is sent all the same.
         drop(timeout(POLL_TIMEOUT, version.wait_for(is_new)).await);
@@ -148,8 +141,7 @@ impl Student {
         let permitted = permissions::check(action, node, attacks, is_fee_bump, resolve)?;
         let is_fee_bump = matches!(permitted, Permitted::Pay(payment) if is_fee_bump(payment));
         let own = self.own_node(&state)?;
-        let device = state.devices.entry(self.id).or_default();
-        device.allowance.action(self.class.now())?;
+        state.device(self.id).allowance.action(self.class.now())?;
         drop(state);
         let outcome = match permitted {
             Permitted::Pay(payment) => own.nodes.pay(payment, is_fee_bump)?,

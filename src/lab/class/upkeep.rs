@@ -132,16 +132,11 @@ fn keep_students_admitted(class: &Class, nodes: &StudentNodes, is_running: impl 
             let text = format!("this machine has a new address; students now join at {url}join");
             nodes.controller().log().note(Level::Warning, text);
         }
-        let result = if is_open {
-            admit_all(class, nodes)
-        } else {
-            Ok(())
+        let result = match is_open.then(|| admit_all(class, nodes)) {
+            // A node that the teacher has stopped is admitted when it runs again.
+            None | Some(Err(LabError::NodeDown(_) | LabError::Stopping)) => Ok(()),
+            Some(result) => result,
         };
-        // A node that the teacher has stopped is admitted when it runs again.
-        let result = result.or_else(|error| match error {
-            LabError::NodeDown(_) | LabError::Stopping => Ok(()),
-            error => Err(error),
-        });
         if let Err(error) = class.save().and(result)
             && is_running()
             && last_warning != error.to_string()

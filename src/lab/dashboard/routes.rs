@@ -242,16 +242,8 @@ async fn lessons(
     Extension(audience): Extension<Audience>,
     headers: HeaderMap,
 ) -> Response {
-    let capacity = site.capacity(&headers);
-    let Ok(_waiting) = capacity.waiting.try_acquire() else {
-        return busy();
-    };
-    (site.respond(
-        &capacity.queries,
-        &audience,
-        |network| Ok(network.lessons()),
-    ))
-    .await
+    site.query(&headers, &audience, |network| Ok(network.lessons()))
+        .await
 }
 
 async fn languages(State(site): State<Arc<Site>>) -> Response {
@@ -296,12 +288,6 @@ async fn query(
         Some(Err(invalid)) => return error(StatusCode::BAD_REQUEST, invalid),
         None => return error(StatusCode::NOT_FOUND, "no such page"),
     };
-    let capacity = site.capacity(&headers);
-    let Ok(_waiting) = capacity.waiting.try_acquire() else {
-        return busy();
-    };
-    site.respond(&capacity.queries, &audience, move |network| {
-        network.details(&query)
-    })
-    .await
+    site.query(&headers, &audience, move |network| network.details(&query))
+        .await
 }

@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use super::addresses::AddressLimits;
 use super::audience::Audience;
-use super::response::{error, run_blocking};
+use super::response::{busy, error, run_blocking};
 use super::ticket::Ticket;
 use crate::class::Class;
 use crate::directory::{Endpoint, Lab};
@@ -72,7 +72,6 @@ pub struct Access {
     pub ticket: Ticket,
 }
 
-/// State shared by all request handlers.
 pub(super) struct Site {
     pub(super) hosts: HostPolicy,
     pub(super) network: Arc<dyn LiveNetwork>,
@@ -194,6 +193,20 @@ impl Site {
             Ok(Err(failure)) => Self::failure(audience, &failure),
             Err(response) => response,
         }
+    }
+
+    /// Like [`Self::respond`], within the limits on the queries of this kind of client.
+    pub(super) async fn query<T: Serialize + Send + 'static>(
+        &self,
+        headers: &HeaderMap,
+        audience: &Audience,
+        work: impl FnOnce(&dyn LiveNetwork) -> Result<T, LabError> + Send + 'static,
+    ) -> Response {
+        let capacity = self.capacity(headers);
+        let Ok(_waiting) = capacity.waiting.try_acquire() else {
+            return busy();
+        };
+        self.respond(&capacity.queries, audience, work).await
     }
 }
 

@@ -101,7 +101,6 @@ impl Lab {
         self.home().join("class")
     }
 
-    /// Returns the path of the roster of the class.
     pub(crate) fn roster_file(&self) -> PathBuf {
         self.home().join("class.json")
     }

@@ -40,8 +40,6 @@ pub(super) struct Plan {
     pub(super) record: RecordLevel,
     /// The estimated size of all files.
     total_bytes: f64,
-    /// The notes that are printed before the first run.
-    pub(super) notes: Vec<String>,
 }
 
 impl Plan {
@@ -65,7 +63,6 @@ impl Plan {
             varies_block_size: false,
             record: request.record.unwrap_or(RecordLevel::Events),
             total_bytes: 0.0,
-            notes: Vec::new(),
             request,
         };
         let mut points: Vec<Point> = Vec::new();
@@ -80,7 +77,6 @@ impl Plan {
             plan.record = size::default_level(|level| plan.bytes(level, 0..plan.runs()));
         }
         plan.total_bytes = plan.bytes(plan.record, 0..plan.runs());
-        plan.notes.extend(plan.record_note());
         let swept = plan
             .request
             .values
@@ -190,19 +186,15 @@ impl Plan {
     }
 
     fn scenario(&self, combination: usize, repeat: u64) -> Result<Scenario, LabError> {
-        let scenario = self.with_finds(self.without_finds(combination, repeat)?)?;
-        match scenario.doubt() {
-            Some(doubt) => Err(LabError::invalid(doubt)),
-            None => Ok(scenario),
-        }
-    }
-
-    fn with_finds(&self, mut scenario: Scenario) -> Result<Scenario, LabError> {
+        let mut scenario = self.without_finds(combination, repeat)?;
         if let Some(finds) = &self.finds {
             scenario.end_after_finds(finds.count())?;
             finds.check(&scenario)?;
         }
-        Ok(scenario)
+        match scenario.doubt() {
+            Some(doubt) => Err(LabError::invalid(doubt)),
+            None => Ok(scenario),
+        }
     }
 
     fn without_finds(&self, combination: usize, repeat: u64) -> Result<Scenario, LabError> {
@@ -268,7 +260,7 @@ impl Plan {
     }
 
     /// Says which record level was chosen, unless it is the user's choice or the most detailed one.
-    fn record_note(&self) -> Option<String> {
+    pub(super) fn record_note(&self) -> Option<String> {
         (self.request.record.is_none() && self.record < RecordLevel::Events).then(|| {
             format!(
                 "using --record {}, because more detail would take more than {}; the measurements \

@@ -124,8 +124,8 @@ impl Experiment {
         progress: &mut dyn ExperimentProgress,
     ) -> Result<Conclusion, LabError> {
         let runs = self.plan.runs();
-        for note in &self.plan.notes {
-            progress.note(note);
+        if let Some(note) = self.plan.record_note() {
+            progress.note(&note);
         }
         if self.plan.is_simulated() && runs > 1 {
             return simulated_sweep::run(&self.plan, self.sweep, settings, progress);

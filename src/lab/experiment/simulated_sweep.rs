@@ -52,15 +52,10 @@ fn run_missing(
         ..settings.clone()
     };
     let run = |position: usize, progress: &mut dyn Progress| {
-        let claim = directory.claim(missing[position])?;
-        let scenario = plan.scenario_of_run(missing[position])?;
-        let (results, _) = plan.simulate(
-            missing[position],
-            &scenario,
-            &claim.path,
-            &settings,
-            progress,
-        )?;
+        let index = missing[position];
+        let claim = directory.claim(index)?;
+        let scenario = plan.scenario_of_run(index)?;
+        let (results, _) = plan.simulate(index, &scenario, &claim.path, &settings, progress)?;
         if results.status == Status::Interrupted {
             return Err(LabError::Stopping);
         }

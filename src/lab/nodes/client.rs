@@ -41,7 +41,6 @@ impl Read for SharedSocket {
     }
 }
 
-/// The lab's connection to one run of a node.
 pub(super) struct NodeClient {
     pub(super) number: usize,
     /// Its wallet methods use the default wallet.
@@ -219,9 +218,7 @@ impl NodeClient {
         match self.get("getbalances", json!([])) {
             Ok(GetBalances { mine, .. }) => Ok([mine.trusted.0, mine.untrusted_pending.0]),
             // A node that has never mined or been paid has no wallet.
-            Err(error) if rejection(&error).is_some_and(|it| it.code == code::WALLET_NOT_FOUND) => {
-                Ok([Amount::ZERO; 2])
-            }
+            Err(error) if has_code(&error, code::WALLET_NOT_FOUND) => Ok([Amount::ZERO; 2]),
             Err(error) => Err(error),
         }
     }
@@ -230,11 +227,7 @@ impl NodeClient {
     pub(super) fn has_transaction(&self, txid: Txid) -> Result<bool, LabError> {
         match self.get::<GetRawTransaction>("getrawtransaction", json!([txid, 1])) {
             Ok(tx) => Ok(tx.blockhash.is_none() || tx.confirmations > Some(0)),
-            Err(error)
-                if rejection(&error).is_some_and(|it| it.code == code::INVALID_ADDRESS_OR_KEY) =>
-            {
-                Ok(false)
-            }
+            Err(error) if has_code(&error, code::INVALID_ADDRESS_OR_KEY) => Ok(false),
             Err(error) => Err(error),
         }
     }
@@ -257,6 +250,10 @@ impl NodeClient {
         let is_local = self.attached.is_none() || self.explorer.ip().is_loopback();
         is_local.then(|| format!("http://{}/", self.explorer))
     }
+}
+
+pub(super) fn has_code(error: &LabError, code: i32) -> bool {
+    rejection(error).is_some_and(|it| it.code == code)
 }
 
 /// Returns the JSON-RPC error with which a node has responded, if `error` is one.

@@ -154,6 +154,13 @@ impl Cluster {
         self.wait_until(duration, |_| false).map(drop)
     }
 
+    pub(super) fn wait_until_started(&self) -> Result<(), LabError> {
+        if !self.wait_until(START_TIMEOUT, |observed| observed.started)? {
+            return Err(LabError::Timeout("the network to start".to_owned()));
+        }
+        Ok(())
+    }
+
     pub(super) fn wait_until_up(&self, node: &Node) -> Result<(), LabError> {
         let number = node.number;
         let state = |observed: &ObservedState| observed.node(number).map(|node| node.state);

@@ -253,9 +253,7 @@ impl Controller {
         if cluster.is_attached && cluster.count() == 0 {
             return Err(LabError::invalid("the lab is still waiting for its nodes"));
         }
-        if !cluster.wait_until(START_TIMEOUT, |observed| observed.started)? {
-            return Err(LabError::Timeout("the network to start".to_owned()));
-        }
+        cluster.wait_until_started()?;
         // The action must not rely on a node that received `stop` just before it.
         for_each(&cluster.nodes(), Node::is_running);
         Ok(())

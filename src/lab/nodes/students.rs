@@ -21,7 +21,7 @@ use serde_json::json;
 
 use super::chain_reader::{ChainReader, Signed};
 use super::client::NodeClient;
-use super::cluster::{Cluster, START_TIMEOUT};
+use super::cluster::Cluster;
 use super::controller::Controller;
 use super::network_actions;
 use super::payments::inspection::inspector;
@@ -99,10 +99,7 @@ impl StudentNodes {
     }
 
     pub(crate) fn wait_until_started(&self) -> Result<(), LabError> {
-        let has_started =
-            (self.cluster()).wait_until(START_TIMEOUT, |observed| observed.started)?;
-        let timeout = || LabError::Timeout("the network to start".to_owned());
-        has_started.then_some(()).ok_or_else(timeout)
+        self.cluster().wait_until_started()
     }
 
     /// Starts the node of the student with this ID without waiting for it, and returns its number.

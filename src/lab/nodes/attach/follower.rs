@@ -116,7 +116,6 @@ impl Follower {
         lock(&self.state).rpc_port
     }
 
-    /// Stops following the node.
     pub(super) fn stop(&self) {
         if let Some(client) = &lock(&self.state).client {
             client.close();

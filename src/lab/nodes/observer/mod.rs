@@ -332,7 +332,6 @@ impl Observer {
         })
     }
 
-    /// Returns the outputs of a decoded transaction.
     pub(super) fn outputs(&self, tx: &DecodedTransaction) -> Vec<Output> {
         let owners = lock(&self.owners);
         let outputs = tx.vout.iter().map(|output| {

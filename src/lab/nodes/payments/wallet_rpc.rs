@@ -12,7 +12,7 @@ use quarry_sim::error::LabError;
 use quarry_sim::model::payments::{Funding, Utxo};
 use serde_json::json;
 
-use crate::nodes::client::{NodeClient, rejection};
+use crate::nodes::client::{NodeClient, has_code};
 
 /// Maximum number of blocks that one action mines.
 const MAX_BLOCKS: u32 = 10_000;
@@ -22,7 +22,7 @@ const MINING_TIMEOUT: Duration = Duration::from_secs(600);
 /// Returns the first address of a node's default wallet, and creates the wallet if necessary.
 pub(crate) fn wallet_address(client: &NodeClient) -> Result<String, LabError> {
     let addresses: Vec<String> = match client.get("listaddresses", json!([])) {
-        Err(error) if rejection(&error).is_some_and(|it| it.code == code::WALLET_NOT_FOUND) => {
+        Err(error) if has_code(&error, code::WALLET_NOT_FOUND) => {
             client.call("createwallet", json!([""]))?;
             client.get("listaddresses", json!([]))?
         }

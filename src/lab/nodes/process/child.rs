@@ -72,22 +72,17 @@ impl NodeProcess {
             return Err(LabError::invalid(format!("node {number} {problem}")));
         }
         let datadir = launcher.datadir(self.owner);
-        let dirs = (datadir.clone(), launcher.network_dir(self.owner));
-        let started =
-            launcher
-                .spawn(number, self.owner, &node.name())
-                .and_then(|(child, ignored)| {
-                    let (process, observer, pid) =
-                        (Arc::clone(self), Arc::clone(observer), child.id());
-                    let thread = thread::Builder::new().name(format!("node-{number}"));
-                    let spawned =
-                        thread.spawn(move || process.follow(&observer, pid, &dirs.0, &dirs.1));
-                    // On an error, dropping the child closes its pipe, which stops it.
-                    spawned
-                        .map_err(LabError::io("start a thread"))
-                        .map(|_| (child, ignored))
-                });
-        let (child, ignored) = started
+        let spawn = || -> Result<_, LabError> {
+            let (child, ignored) = launcher.spawn(number, self.owner, &node.name())?;
+            let (process, observer, pid) = (Arc::clone(self), Arc::clone(observer), child.id());
+            let (datadir, network) = (datadir.clone(), launcher.network_dir(self.owner));
+            let thread = thread::Builder::new().name(format!("node-{number}"));
+            let spawned = thread.spawn(move || process.follow(&observer, pid, &datadir, &network));
+            // On an error, dropping the child closes its pipe, which stops it.
+            spawned.map_err(LabError::io("start a thread"))?;
+            Ok((child, ignored))
+        };
+        let (child, ignored) = spawn()
             .inspect_err(|error| node.report(NodeState::Failed, None, Some(error.to_string())))?;
         *state = State {
             child: Some(child),

@@ -166,7 +166,6 @@ impl Launcher {
         })
     }
 
-    /// Returns a node's data directory.
     pub(super) fn datadir(&self, owner: Owner) -> DataDir {
         DataDir::new(match owner {
             Owner::Lab(number) => self.root.join(format!("node-{number}")),
