@@ -40,7 +40,6 @@ pub(crate) struct Context {
     chosen: String,
     /// The output mode: text or JSON.
     pub(crate) out: Output,
-    /// The source of the wallet passphrase.
     pub(crate) passphrase: PassphraseSource,
     /// The value of `--wallet`, if given. An empty name selects the default wallet.
     pub(crate) wallet: Option<String>,

@@ -33,7 +33,6 @@ pub(crate) enum CliError {
 pub(crate) type CliResult<T = ()> = Result<T, CliError>;
 
 impl CliError {
-    /// Creates a usage error.
     pub(crate) fn usage(error: impl Display) -> Self {
         Self::Usage(error.to_string())
     }

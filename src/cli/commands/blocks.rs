@@ -80,11 +80,7 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
             .next_prepared(spec)
             .map_err(|error| import.explain(CliError::failure(error)))?;
     }
-    while !import.in_flight.is_empty() {
-        import
-            .await_oldest()
-            .map_err(|error| import.explain(error))?;
-    }
+    import.await_all().map_err(|error| import.explain(error))?;
     bar.finish_and_clear();
     let orphans: usize = import.out_of_order.values().map(Vec::len).sum();
     let Import { backend, count, .. } = import;
@@ -136,7 +132,6 @@ impl Count {
     }
 }
 
-/// State of an import in progress.
 struct Import<'a> {
     backend: Backend,
     file: &'a Path,
@@ -225,9 +220,7 @@ impl Import<'_> {
             Ok(response) => response,
             // The chain writer has stopped. The results of earlier blocks hold the cause.
             Err(ended) => {
-                while !self.in_flight.is_empty() {
-                    self.await_oldest()?;
-                }
+                self.await_all()?;
                 return Err(ended);
             }
         };
@@ -244,17 +237,20 @@ impl Import<'_> {
         Ok(true)
     }
 
+    fn await_all(&mut self) -> CliResult {
+        while !self.in_flight.is_empty() {
+            self.await_oldest()?;
+        }
+        Ok(())
+    }
+
     /// Waits for the validation result of the oldest block in flight.
     fn await_oldest(&mut self) -> CliResult {
-        let Some(InFlight {
-            hash,
-            bytes,
-            response,
-        }) = self.in_flight.pop_front()
-        else {
+        let Some(oldest) = self.in_flight.pop_front() else {
             return Ok(());
         };
-        self.bytes_in_flight -= bytes;
+        let (hash, response) = (oldest.hash, oldest.response);
+        self.bytes_in_flight -= oldest.bytes;
         self.sent.remove(&hash);
         let outcome = response.wait().or_fail_to(format!("import block {hash}"))?;
         if self.count.add(outcome) {
@@ -294,8 +290,7 @@ fn submit_to_node(client: &Client, block: &Block) -> CliResult<Submitted> {
         )
         .or_fail()?;
     match response.as_deref() {
-        None => Ok(Submitted::New),
-        Some("inconclusive") => Ok(Submitted::New),
+        None | Some("inconclusive") => Ok(Submitted::New),
         Some("duplicate" | "duplicate-inconclusive") => Ok(Submitted::Known),
         Some("prev-blk-not-found") => Ok(Submitted::NoParent),
         Some(reason) => Err(CliError::Failure(format!(

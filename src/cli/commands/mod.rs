@@ -43,7 +43,6 @@ use crate::cli::detach::{self, Caller};
 use crate::cli::error::CliResult;
 use crate::cli::ownership;
 
-/// Runs the parsed command.
 pub(super) fn run(args: Args) -> CliResult {
     let Args {
         mut global,

@@ -21,8 +21,8 @@ pub(super) fn run(context: &Context, command: &NetworkKeyCommand) -> CliResult {
         }
     };
     create_network_key(&path).or_fail()?;
-    if context.out.is_json() {
-        return context.out.json(&json!({ "network-key-file": path }));
-    }
-    context.out.line(path.display().to_string())
+    context.out.show(
+        || json!({ "network-key-file": path }),
+        || path.display().to_string(),
+    )
 }

@@ -1,5 +1,6 @@
 //! The `peers` command.
 
+use itertools::Itertools;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
 use quarry_node::rpc::Client;
@@ -81,11 +82,8 @@ fn id_of(context: &Context, client: &Client, peer: &str) -> CliResult<String> {
     let peers = call(client, "getpeerinfo", json!([]))?;
     let peers: Vec<PeerEntry> = client.parse("getpeerinfo", &peers).or_fail()?;
     let short = format!("…{}", peer.trim_start_matches(['…', '.']));
-    let named: Vec<_> = peers
-        .iter()
-        .filter(|it| format::peer_id(&it.peerid) == short)
-        .collect();
-    if let [only] = named[..] {
+    let is_named = |it: &&PeerEntry| format::peer_id(&it.peerid) == short;
+    if let Ok(only) = peers.iter().filter(is_named).exactly_one() {
         return Ok(only.peerid.clone());
     }
     let Ok(number) = peer.parse::<u64>() else {

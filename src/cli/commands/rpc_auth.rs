@@ -10,11 +10,8 @@ use crate::cli::error::{CliResult, Context as _};
 /// Prints the value for `--rpc-auth` and the generated password. Neither is stored.
 pub(super) fn run(context: &Context, args: &RpcAuthArgs) -> CliResult {
     let (user, password) = RpcUser::generate(&args.user).or_bad("USER")?;
-    if context.out.is_json() {
-        return context
-            .out
-            .json(&json!({ "rpc-auth": user.to_string(), "password": *password }));
-    }
-    context.out.line(format!("rpc-auth: {user}"))?;
-    context.out.line(format!("password: {}", *password))
+    context.out.show(
+        || json!({ "rpc-auth": user.to_string(), "password": *password }),
+        || format!("rpc-auth: {user}\npassword: {}", *password),
+    )
 }

@@ -12,7 +12,6 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::progress;
 
-/// Runs a `snapshot` subcommand.
 pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
     let snapshots = context.network().snapshots();
     let show = |verb: &str, done: Snapshot| {
@@ -114,17 +113,10 @@ fn table(context: &Context, list: &[Snapshot]) -> String {
         "{:<width$}  {:>8}  {:<64}  saved",
         "name", "height", "tip"
     )];
-    lines.extend(list.iter().map(
-        |Snapshot {
-             name,
-             height,
-             hash,
-             time,
-             ..
-         }| {
-            let age = format::duration(unix_now().saturating_sub(*time));
-            format!("{name:<width$}  {height:>8}  {hash}  {age} ago")
-        },
-    ));
+    for snapshot in list {
+        let (name, height, hash) = (&snapshot.name, snapshot.height, snapshot.hash);
+        let age = format::duration(unix_now().saturating_sub(snapshot.time));
+        lines.push(format!("{name:<width$}  {height:>8}  {hash}  {age} ago"));
+    }
     lines.join("\n")
 }

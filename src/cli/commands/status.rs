@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use itertools::Itertools;
 use quarry_core::primitives::{Amount, BlockHash, BlockHeader, Decode, unix_now};
 use quarry_core::util::format;
 use quarry_node::miner::AutoMining;
@@ -224,8 +225,7 @@ fn format_text(context: &Context, status: &Status) -> String {
             if node.mocktime != 0 {
                 rows.push(("Mock time", node.mocktime.to_string()));
             }
-            let mempool_size = node.mempool as u64;
-            rows.push(("Mempool", format::count(mempool_size, "transaction")));
+            rows.push(("Mempool", format::count(node.mempool, "transaction")));
         }
     }
     let sync = status.node.as_ref().map(|node| node.sync);
@@ -236,11 +236,9 @@ fn format_text(context: &Context, status: &Status) -> String {
     if let Some(node) = &status.node {
         rows.extend(node.conditions.iter().map(condition_row));
     }
-    let lines: Vec<_> = rows
-        .iter()
+    rows.iter()
         .map(|(name, value)| format!("{name:<12} {value}"))
-        .collect();
-    lines.join("\n")
+        .join("\n")
 }
 
 fn condition_row(condition: &Condition) -> (&'static str, String) {

@@ -26,11 +26,8 @@ pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
     }
     let hash = wallet_access::new_address(context, &mut wallet)?;
     let address = context.address_of(hash).to_string();
-    let phrase = if args.show_phrase {
-        Some(wallet.recovery_phrase().or_fail()?)
-    } else {
-        None
-    };
+    let phrase = args.show_phrase.then(|| wallet.recovery_phrase());
+    let phrase = phrase.transpose().or_fail()?;
     if context.out.is_json() {
         let mut value = json!({ "address": address });
         if let Some(phrase) = phrase {
@@ -176,7 +173,6 @@ fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
     Ok(wallet.addresses(coin_type).len())
 }
 
-/// Runs a subcommand of `wallet`.
 pub(super) fn run(context: &Context, command: &WalletCommand) -> CliResult {
     match command {
         WalletCommand::Consolidate(args) => super::consolidate::run(context, args),

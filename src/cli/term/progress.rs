@@ -5,7 +5,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{ProgressBar, ProgressStyle};
 
 use super::screen::is_foreground;
 
@@ -66,13 +66,6 @@ pub(crate) fn during<T>(what: &'static str, work: impl FnOnce() -> T) -> T {
 }
 
 fn bar(what: &'static str, total: u64, template: &str) -> ProgressBar {
-    let target = if std::io::stderr().is_terminal() {
-        ProgressDrawTarget::stderr()
-    } else {
-        ProgressDrawTarget::hidden()
-    };
     let style = ProgressStyle::with_template(template).expect("the templates are constants");
-    ProgressBar::with_draw_target(Some(total), target)
-        .with_style(style)
-        .with_prefix(what)
+    ProgressBar::new(total).with_style(style).with_prefix(what)
 }

@@ -50,7 +50,6 @@ impl Screen {
         let _ = status.draw_below("");
     }
 
-    /// Removes the status.
     pub(crate) fn clear_status(&self) {
         let mut status = lock(&self.status);
         if status.text.take().is_some() {

@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 use std::path::Path;
 use std::thread::available_parallelism;
 
+use itertools::Itertools;
 use quarry_core::util::input::expand_home;
 use quarry_lab::experiment::{Conclusion, Experiment, Request, Settings, Shard};
 use quarry_lab::nodes::ScenarioLock;
@@ -25,13 +26,11 @@ use crate::cli::term::output::Output;
 
 /// Runs a scenario and writes its results. Fails if an assertion does. `seed` is the flag of `network`.
 pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliResult {
-    for (index, (key, _)) in args.set.iter().enumerate() {
-        if args.set[..index].iter().any(|(earlier, _)| earlier == key) {
-            let remedy = format!("to sweep it, write --set {key}=V1,V2");
-            return Err(CliError::usage(format!(
-                "--set {key} is given twice; {remedy}"
-            )));
-        }
+    if let Some(key) = args.set.iter().map(|(key, _)| key).duplicates().next() {
+        let remedy = format!("to sweep it, write --set {key}=V1,V2");
+        return Err(CliError::usage(format!(
+            "--set {key} is given twice; {remedy}"
+        )));
     }
     let backend = if args.simulate {
         BackendKind::Simulator
@@ -185,6 +184,6 @@ pub(super) fn list(context: &Context, name: Option<&str>) -> CliResult {
     };
     context.out.show(
         || all.iter().map(object).collect(),
-        || Vec::from_iter(all.iter().map(entry)).join("\n"),
+        || all.iter().map(entry).join("\n"),
     )
 }

@@ -1,8 +1,7 @@
 //! The table of a network's nodes, for the live view and for `network status`.
 
-use std::collections::HashSet;
-
 use console::{Alignment, measure_text_width, pad_str};
+use itertools::Itertools;
 use quarry_core::util::format;
 use quarry_core::util::input::escape_controls;
 use quarry_lab::directory::{ClassName, Endpoint};
@@ -195,16 +194,9 @@ pub(super) fn share_lines(endpoint: &Endpoint, status: &Status) -> impl Iterator
 
 /// Describes the network in one line.
 pub(super) fn summary(status: &Status) -> String {
-    let tips: HashSet<_> = status
-        .nodes
-        .iter()
-        .filter(|node| node.up)
-        .map(|node| node.tip)
-        .collect();
-    let tips = match status
-        .census()
-        .map_or(tips.len(), |census| census.tip_count)
-    {
+    let up = status.nodes.iter().filter(|node| node.up);
+    let tips = up.unique_by(|node| node.tip).count();
+    let tips = match status.census().map_or(tips, |census| census.tip_count) {
         1 => "one tip".to_owned(),
         count => format!("{count} tips"),
     };

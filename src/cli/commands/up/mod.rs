@@ -300,18 +300,16 @@ fn mine_to(context: &Context, settings: &NodeSettings) -> CliResult<Option<Pubke
     if !mining_enabled(context, settings) {
         return Ok(None);
     }
-    match given {
-        Some(payout) => Ok(Some(payout)),
-        None => {
-            let is_new = !context.wallet_file.exists();
-            let payout = wallet_access::payout(context)?;
-            // Otherwise standard error is the log, which a program may parse.
-            if is_new && io::stderr().is_terminal() {
-                wallet_access::note_recovery_phrase(context);
-            }
-            Ok(Some(payout))
-        }
+    if given.is_some() {
+        return Ok(given);
     }
+    let is_new = !context.wallet_file.exists();
+    let payout = wallet_access::payout(context)?;
+    // Otherwise standard error is the log, which a program may parse.
+    if is_new && io::stderr().is_terminal() {
+        wallet_access::note_recovery_phrase(context);
+    }
+    Ok(Some(payout))
 }
 
 /// Runs the node until it stops, and on its first start prints the summary. Returns a handover if

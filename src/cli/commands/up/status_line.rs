@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
+use itertools::Itertools;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
 use quarry_node::miner::StratumInfo;
@@ -101,11 +102,8 @@ fn line(status: &NodeStatus, lost: usize, now: u64, width: usize) -> String {
 fn fitted(mut groups: Vec<Vec<Field>>, width: usize) -> String {
     loop {
         let shown = groups.iter().filter(|group| !group.is_empty());
-        let shown = shown.map(|group| {
-            let texts: Vec<_> = group.iter().map(|(_, text)| text.as_str()).collect();
-            texts.join(", ")
-        });
-        let line = shown.collect::<Vec<_>>().join(" | ");
+        let mut shown = shown.map(|group| group.iter().map(|(_, text)| text).join(", "));
+        let line = shown.join(" | ");
         let priorities = groups.iter().flatten().map(|(priority, _)| *priority);
         let least = priorities.min().filter(|least| *least != Priority::Height);
         match least {
