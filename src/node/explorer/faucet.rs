@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use axum::extract::Request;
-use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::input;
 
@@ -45,9 +44,7 @@ pub(super) async fn pay(
     address: &str,
     amount: Amount,
 ) -> Result<Paid, RequestError> {
-    let version = site.reader().spec().address_version;
-    let address = Address::parse(&input::address(address), version)
-        .map_err(|error| RequestError::bad_request(format!("{error}.")))?;
+    let address = site.parse_address(&input::address(address))?;
     if amount == Amount::ZERO {
         let message = "Invalid amount: expected more than 0 coins.";
         return Err(RequestError::bad_request(message));

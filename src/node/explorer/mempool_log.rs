@@ -4,9 +4,10 @@
 use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use quarry_core::primitives::{Amount, Encode, PubkeyHash, Transaction, Txid, sha256};
+use quarry_core::util::sync::lock;
 use tokio_util::sync::CancellationToken;
 
 use crate::events::{Event, EventLog, EventReader, MempoolEvent, RemovalReason};
@@ -105,7 +106,7 @@ impl MempoolLog {
         // The mempool thread publishes its pending events before it responds.
         self.mempool.info_blocking();
         // Poisoning is harmless: at worst, an entry is missing.
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.state);
         state.apply_events();
         if state.is_partial {
             state.is_partial = false;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use quarry_core::keys::Address;
 use quarry_core::primitives::{BlockHash, PubkeyHash};
 use quarry_core::util::format::tail;
 use tokio::sync::Semaphore;
@@ -85,6 +86,11 @@ impl Site {
         self.context.chain.reader()
     }
 
+    pub(super) fn parse_address(&self, text: &str) -> Result<Address, RequestError> {
+        Address::parse(text, self.reader().spec().address_version)
+            .map_err(|error| RequestError::bad_request(format!("{error}.")))
+    }
+
     /// Returns the name of this node: the configured one, or else the end of its peer ID.
     pub(super) fn node_name(&self) -> String {
         match (&self.config.node_name, self.peer_id()) {
@@ -118,9 +124,7 @@ impl Site {
             .await
             .ok_or_else(|| RequestError::unavailable("The node is busy"))?;
         let site = Arc::clone(self);
-        match permit.run(move || work(&site)).await {
-            Ok(result) => result,
-            Err(error) => Err(RequestError::internal(&error)),
-        }
+        let done = permit.run(move || work(&site)).await;
+        done.map_err(|error| RequestError::internal(&error))?
     }
 }

@@ -46,25 +46,16 @@ fn outputs_of(
     if let Some(tx) = site.context.mempool.get_blocking(txid) {
         return Ok(tx.outputs.clone());
     }
-    let indexed = branch.map(|it| it.store.transaction(&txid)).transpose()?;
-    let mined = match indexed.flatten() {
-        Some(found) => Some(found.tx),
-        None => site.reader().transaction(&txid)?.map(|found| found.tx),
-    };
-    let removed = || {
-        Some(
-            site.mempool_log
-                .current()
-                .find_removed(&txid)?
-                .tx
-                .outputs
-                .clone(),
-        )
-    };
-    Ok(mined
-        .map(|tx| tx.outputs)
-        .or_else(removed)
-        .unwrap_or_default())
+    if let Some(branch) = branch
+        && let Some(found) = branch.store.transaction(&txid)?
+    {
+        return Ok(found.tx.outputs);
+    }
+    if let Some(found) = site.reader().transaction(&txid)? {
+        return Ok(found.tx.outputs);
+    }
+    let removed = site.mempool_log.current().find_removed(&txid);
+    Ok(removed.map_or_else(Vec::new, |it| it.tx.outputs.clone()))
 }
 
 /// Returns the fee of a transaction in satoshis, if all its spent outputs are known.

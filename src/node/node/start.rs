@@ -295,12 +295,10 @@ impl Starting<'_> {
         };
         let (chain, cancel) = (self.chain.clone(), self.cancel.clone());
         let (handle, task) = network::start(settings, chain, mempool.clone(), cancel)?;
-        self.tasks.spawn("network", async move {
-            match task.await {
-                Ok(result) => result.map_err(TaskError::from),
-                Err(error) => Err(error.into()),
-            }
-        });
+        self.tasks.spawn(
+            "network",
+            async move { task.await?.map_err(TaskError::from) },
+        );
         Ok(handle)
     }
 

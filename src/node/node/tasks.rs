@@ -16,7 +16,6 @@ pub(super) type TaskError = Box<dyn Error + Send + Sync>;
 /// The outcome of a task that has exited.
 #[derive(Debug)]
 pub(super) struct TaskExit {
-    /// The task's name.
     pub(super) name: &'static str,
     /// The task's result. A panic is converted to an error.
     pub(super) result: Result<(), TaskError>,

@@ -49,9 +49,7 @@ enum Subject {
 impl Subject {
     fn parse(site: &Site, kind: Kind, text: &str) -> Result<Self, RequestError> {
         match kind {
-            Kind::Address => Address::parse(text, site.reader().spec().address_version)
-                .map(Self::Address)
-                .map_err(|error| RequestError::bad_request(format!("{error}."))),
+            Kind::Address => site.parse_address(text).map(Self::Address),
             Kind::ScriptHash => hex::FromHex::from_hex(text)
                 .map(Self::ScriptHash)
                 .map_err(|_| {

@@ -50,8 +50,7 @@ pub(super) async fn address(
     Query(paging): Query<Before>,
 ) -> Result<Html<String>, RequestError> {
     let before = paging.cursor()?;
-    let address = Address::parse(&text, site.reader().spec().address_version)
-        .map_err(|error| RequestError::bad_request(format!("{error}.")))?;
+    let address = site.parse_address(&text)?;
     site.blocking(move |site| {
         let owner = address.pubkey_hash();
         let delta = site.context.mempool.address_delta_blocking(owner);
@@ -157,14 +156,11 @@ fn balance_changes(
     let mut balance_changes = Vec::with_capacity(listed.len());
     // Entries of the same block are adjacent, so each block is read once.
     for rows in listed.chunk_by(|(one, ..), (other, ..)| one == other) {
-        let Some((height, ..)) = rows.first() else {
+        let (height, ..) = rows[0];
+        let Some(hash) = reader.hash_at(height) else {
             continue;
         };
-        let hash = reader.hash_at(*height);
-        let with_undo = hash
-            .map(|hash| BlockWithUndo::read(reader, &hash))
-            .transpose()?;
-        let Some(with_undo) = with_undo.flatten() else {
+        let Some(with_undo) = BlockWithUndo::read(reader, &hash)? else {
             continue;
         };
         for (height, index, txid) in rows {

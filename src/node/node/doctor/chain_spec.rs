@@ -1,6 +1,7 @@
 //! Diagnoses a corrupt, edited or missing `network.toml`, the chain spec of a custom network. The
 //! database stores a copy from which the file can be restored.
 
+use itertools::Itertools;
 use quarry_core::consensus::ChainSpec;
 
 use super::{DoctorReport, move_aside_command, shell_word};
@@ -123,8 +124,5 @@ fn write_spec(
 }
 
 fn names(chains: &[NetworkDir]) -> String {
-    let names = chains
-        .iter()
-        .map(|chain| chain.path().display().to_string());
-    names.collect::<Vec<_>>().join(" or ")
+    chains.iter().map(|it| it.path().display()).join(" or ")
 }

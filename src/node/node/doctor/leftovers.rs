@@ -66,12 +66,7 @@ fn unfinished_files(found: &mut DoctorReport, dir: &Path) {
 /// Reports backup and scratch databases next to the active one.
 fn leftover_databases(found: &mut DoctorReport, dir: &NetworkDir) {
     for path in entries(dir.path()) {
-        let name = path
-            .file_name()
-            .map(|name| name.to_string_lossy().into_owned());
-        let Some(name) = name else {
-            continue;
-        };
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
         let why = if name.starts_with(BACKUP_PREFIX) {
             "this is an old database that the node does not need; it may hold the only copy of blocks that a reindex could not recover and no peer has"
         } else if (path == dir.salvage() || path == dir.scratch()) && !found.is_used {
