@@ -71,7 +71,7 @@ pub(crate) fn is_handshake_cut(error: &DialError) -> bool {
 pub(crate) fn why_unreachable(error: &DialError) -> Option<String> {
     let in_handshake = |reason: &str| {
         format!(
-            "the handshake failed: {reason}; it needs the same --network-key-file on both nodes, or none, and an address that is not banned"
+            "the handshake failed: {reason}; it needs the same --network-key-file on both nodes, or none, and an address that is not banned; behind a proxy, the node must be running"
         )
     };
     match error {
