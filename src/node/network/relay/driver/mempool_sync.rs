@@ -15,7 +15,6 @@ use super::transactions::TransactionRelay;
 use super::tx_validation::{self, is_orphan};
 use crate::mempool::MempoolHandle;
 use crate::network::context::{Context, Outgoing};
-use crate::network::peers::driver::status_exchange::report_tip;
 use crate::network::relay::gossip::QUEUE_TIME;
 use crate::network::relay::mempool_sync::{MempoolSync, PageRequest};
 use crate::network::relay::rejected::Rejected;
@@ -181,7 +180,10 @@ impl MempoolSyncDriver {
         page.new.truncate(MAX_ANNOUNCED_PER_PAGE);
         // Our new digest makes the other peers fetch what we do not gossip.
         if page.added > page.new.len() && page.next.is_none() {
-            report_tip(ctx, None, &[]);
+            let now = ctx.now();
+            for (_, peer) in ctx.peers.iter_mut() {
+                peer.schedule_status(now);
+            }
         }
         relay.announce(page.new, Some(key));
         self.schedule.on_page(ctx.now(), key, page.next);
