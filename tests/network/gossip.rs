@@ -336,11 +336,11 @@ async fn requested_compact_block_is_dropped_if_the_block_has_arrived_meanwhile()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mempool_of_a_peer_that_lacks_many_confirmed_transactions_is_not_compared() {
+async fn mempool_of_a_peer_that_lacks_many_confirmed_transactions_is_compared_later() {
     let node = start(&[]).await;
-    let coins = node.mine_coins(0, 300).await;
+    let coins = node.mine_coins(0, 600).await;
     let (before, serve) = (status(node.chain.reader()), with_this_digest(&node, 1));
-    let payments = coins.iter().map(|coin| pay(*coin, 1_000)).collect();
+    let payments = coins[..300].iter().map(|coin| pay(*coin, 1_000)).collect();
     node.mine_payments(1, payments).await;
     let lagging = Arc::new(move |request: &Request| match request {
         Request::Status(_) => Some(Response::Status(Status {
@@ -354,6 +354,19 @@ async fn mempool_of_a_peer_that_lacks_many_confirmed_transactions_is_not_compare
     let comparisons = |peer| requests(peer, |it| matches!(it, Request::Mempool(_)));
     until("the other is compared", || comparisons(&current) > 0).await;
     assert_eq!(comparisons(&lagging), 0);
+
+    // When the peer has that block, the node already has another full one.
+    let reached = Status {
+        mempool_digest: Some(1),
+        ..status(node.chain.reader())
+    };
+    let payments = coins[300..].iter().map(|coin| pay(*coin, 1_000)).collect();
+    node.mine_payments(2, payments).await;
+    settle().await;
+    let network = reached.chain_id.short();
+    let request = Request::Status(reached);
+    assert!(lagging.send_and_receive(&network, &request).await.is_some());
+    until("the peer is compared", || comparisons(&lagging) > 0).await;
     node.stop().await;
 }
 

@@ -108,6 +108,8 @@ pub(crate) struct Peer {
     /// Whether the peer has sent no mempool digest. It then serves only whole mempool pages, and
     /// version 1 of the blocks protocol.
     pub(crate) is_basic: bool,
+    /// While the peer lags too far for mempool sync: our height when that began.
+    pub(crate) awaited_height: Option<u32>,
     /// Manual peers are exempt from connection limits and bans.
     pub(crate) manual: bool,
     pub(crate) is_bootnode: bool,
@@ -201,6 +203,7 @@ impl Peer {
             listens: None,
             kademlia: false,
             is_basic: true,
+            awaited_height: None,
             manual,
             is_bootnode: false,
             local: ip.is_some_and(is_local),

@@ -46,11 +46,16 @@ impl MempoolSyncDriver {
             ctx.mempool.mark_broadcast(unbroadcast);
         }
         let chain = ctx.chain.reader();
-        let heights = [chain.tip().height, status.best_height];
-        let [ours, theirs] = heights.map(|it| chain.transactions_up_to(it.min(heights[0])));
-        // The digest of an empty mempool is 0.
-        let digest = digest.map(|it| if ours > theirs + MAX_PEER_LAG { 0 } else { it });
         if let Some(peer) = ctx.peers.get_mut(id) {
+            // On a busy chain, a distant peer never has our tip, so the goal must not move with it.
+            let tip = chain.tip().height;
+            let goal = peer.awaited_height.unwrap_or(tip).min(tip);
+            let heights = [goal, status.best_height.min(goal)];
+            let [ours, theirs] = heights.map(|it| chain.transactions_up_to(it));
+            let is_lagging = ours > theirs + MAX_PEER_LAG;
+            peer.awaited_height = is_lagging.then_some(goal);
+            // The digest of an empty mempool is 0.
+            let digest = digest.map(|it| if is_lagging { 0 } else { it });
             peer.is_basic &= digest.is_none();
             self.schedule.on_status(now, peer.key, is_trusted, digest);
         }
