@@ -222,10 +222,13 @@ impl Wallet {
     pub(crate) fn back_up(&mut self, copy: impl AsRef<Path>) -> Result<(), WalletError> {
         self.refresh_journal()?;
         self.reload()?;
+        // Only a wallet in use leaves a lock file. Its journal can have IDs that exist nowhere else.
+        let was_in_use = copy.as_ref().with_added_extension("lock").exists();
         WriteLock::for_backup(copy.as_ref(), |lock| {
             check_vacant(lock, &self.file.id)?;
             // The records that an earlier backup has left are outdated, and would win in a merge.
-            for old in three_files(lock.path()).iter().filter(|it| it.exists()) {
+            let files = three_files(lock.path());
+            for old in files.iter().filter(|it| !was_in_use && it.exists()) {
                 std::fs::remove_file(old).map_err(|source| io::io_error("remove", old, source))?;
             }
             self.copy_to(lock, &mut self.file.clone()).map(drop)

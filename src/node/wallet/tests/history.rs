@@ -96,6 +96,23 @@ fn backup_replaces_what_an_earlier_one_has_left() {
 }
 
 #[test]
+fn backup_keeps_the_records_of_a_wallet_that_has_lost_its_file() {
+    let (dir, mut wallet) = plain();
+    let copy = dir.path().join("copy.json");
+    wallet.back_up(&copy).expect("vacant");
+    append(&wallet, CHAIN, 1);
+    let sent = Outgoing::new((*record(1).tx).clone(), 9);
+    let recorded = wallet.record_outgoing(CHAIN, &[sent], None, |_| false);
+    recorded.expect("writable");
+    fs::remove_file(wallet.path()).expect("the file exists");
+    let mut older = Wallet::open(&copy).expect("open");
+    older.back_up(wallet.path()).expect("vacant");
+    let recovered = Wallet::open(wallet.path()).expect("open");
+    assert_eq!(read(&recovered, CHAIN), [record(1)]);
+    assert_eq!(recovered.outgoing(&CHAIN).count(), 1);
+}
+
+#[test]
 fn no_backup_is_restored_beside_the_history_of_a_moved_wallet() {
     let ((_dir, moved), (_other_dir, other)) = (plain(), plain());
     append(&moved, CHAIN, 1);
