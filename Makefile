@@ -133,7 +133,8 @@ test-fuzz:
 
 test-long: #- Run the long variants of the tests in `make test`
 	@deploy/setup tests browsers
-	NODE_TESTS_OPT_LEVEL=1 QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --run-ignored all _long_variant networks_converge _for_a_year
+	NODE_TESTS_OPT_LEVEL=1 QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --run-ignored all _long_variant _for_every_seed _for_a_year
+	$(MAKE) chaos-network SIZE=large
 	$(BROWSER_PYTHON) -m pytest tests/browser -m long
 
 test-electrum: #- Run Electrum and ElectrumX against a node, with the recipe of docs/development.md
