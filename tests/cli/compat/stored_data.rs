@@ -37,7 +37,7 @@ struct StoredLab {
 
 /// The sample is the latest release.
 fn archives() -> Vec<PathBuf> {
-    let prefix = sized("datadir-07ceb5b", "datadir-");
+    let prefix = sized("datadir-7dfcfa2", "datadir-");
     let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases");
     let files: Vec<_> = fs::read_dir(releases)
         .unwrap()
