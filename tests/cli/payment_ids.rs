@@ -343,3 +343,26 @@ fn restored_phrase_finds_the_fee_bump_of_an_id() {
     let repeated = run(&datadir, &format!("--wallet=twin {order} --wait")).ok();
     assert_eq!(repeated.lines().last(), bump["txid"].as_str());
 }
+
+/// The new node has just started, so it must first get its peer's blocks and mempool.
+#[test]
+fn phrase_on_a_new_node_pays_no_id_again_also_at_once_over_a_slow_link() {
+    let (datadir, moved) = (easy_network(), easy_network());
+    let pay = |datadir, id| {
+        let id = format!("id={id}");
+        let address = format!("address={NOBODY}");
+        let line = format!("rpc --named sendtoaddress {address} amount=7 {id}");
+        run(datadir, &line).ok()
+    };
+    run(&datadir, "mine 1").ok();
+    let node = datadir.up(&["--no-mine", "--link", "*,latency=100ms"]);
+    let confirmed = pay(&datadir, "confirmed");
+    run(&datadir, "mine 2").ok();
+    let pending = pay(&datadir, "pending");
+    let phrase = run(&datadir, "wallet phrase").ok();
+    moved.run_with_input(&["restore-wallet"], &phrase).ok();
+    let _moved = moved.up(&["--no-mine", "--peer", node.summary["p2p"].as_str().unwrap()]);
+    assert_eq!(pay(&moved, "pending"), pending);
+    assert_eq!(pay(&moved, "confirmed"), confirmed);
+    assert!(![confirmed, pending].contains(&pay(&moved, "new")));
+}

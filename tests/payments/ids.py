@@ -1,7 +1,8 @@
 """The first phase of a walk: no ID pays twice, whatever happens to the chain or the wallet's files.
 
 One wallet moves between two nodes. Either they are peers, or they never meet and exchange blocks
-as files. Each step pays new orders, and ends with retries on a chain that has the payments.
+as files. Each step pays new orders, and ends with retries on a chain that has the payments. In some
+steps, a third node has an outdated copy of the wallet, joins as a peer, and retries the orders.
 """
 
 import itertools
@@ -9,11 +10,12 @@ import random
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
+from dataclasses import replace
 from pathlib import Path
 
 from ledger import COIN, Chain
 from network import Network
-from nodes import EASED, REGTEST, Failure, Wallet, wait_for
+from nodes import EASED, REGTEST, Failure, Node, Wallet, wait_for
 from payment import Payment
 from rollbacks import retry
 from steps import Walk
@@ -58,6 +60,7 @@ class IdWalk:
         kinds: list[Callable[[], None]] = [
             self.restore_snapshot, self.reset, self.restore_backup, self.restore_old_backup,
             self.move_backup, self.move_files, self.move_to_old_journal, self.move_over_loaded,
+            self.visit_with_old_backup, self.visit_with_phrase, self.visit_with_old_directory,
         ]  # fmt: skip
         # A snapshot comes first, because the wallet then has the coins to pay twice in one chain.
         first, *rest = kinds
@@ -304,6 +307,55 @@ class IdWalk:
         self.network.mine(self.node)
         with self.stopped():
             pass
+
+    def visit_with_old_backup(self) -> None:
+        backup, visitor = self.back_up(), self.network.create(Wallet("visitor"))
+        self.network.start(visitor)
+        visitor.run("rpc", "restorewallet", self.name, str(backup))
+        self.visit(visitor)
+
+    def visit_with_phrase(self) -> None:
+        phrase = self.node.run(f"--wallet={self.name}", "wallet", "phrase")
+        visitor = self.network.create(Wallet("visitor"))
+        visitor.run(f"--wallet={self.name}", "restore-wallet", stdin=phrase)
+        self.network.start(visitor)
+        self.visit(visitor)
+
+    def visit_with_old_directory(self) -> None:
+        """Restores the whole data directory, as a Compose network is restored."""
+        visitor = self.network.create(Wallet("visitor"))
+        with self.stopped():
+            shutil.copytree(self.node.path, visitor.path, dirs_exist_ok=True)
+        (visitor.path / self.network.chain / "node.key").unlink()
+        self.network.start(visitor)
+        self.visit(visitor)
+
+    def visit(self, visitor: Node) -> None:
+        """Pays orders that the visitor's journal lacks, and retries all there once it has synced."""
+        self.pay_and_confirm()
+        confirmed = self.chain().heights
+        # No copy can know of an order that a reset or a restore has removed from every node.
+        known = [(order, order.txid) for order in self.orders if order.txid in confirmed]
+        known.append(self.pay_and_bump())
+        pending = self.pay()
+        known.append((pending, pending.txid))
+        self.network.link({visitor: self.network.sides[self.node]})
+        for order, txid in reversed(known):
+            self.walk.outcomes["retries by an outdated copy"] += 1
+            retry(replace(self.request(order.amount), node=visitor), txid, must_succeed=True)
+        self.network.stop(visitor)
+        del self.network.sides[visitor]
+        self.network.link()
+        self.network.mine(self.node)
+
+    def pay_and_bump(self) -> tuple[Payment, str]:
+        """Returns an order and its fee bump. `check` expects the first version, so it skips this."""
+        self.pay(2 * COIN + len(self.orders))
+        order = self.orders.pop()
+        bump = self.node.json(f"--wallet={self.name}", "rpc", "bumpfee", order.txid)
+        if self.random.random() < 0.5:
+            self.network.mine(self.node)
+        return order, bump["txid"]
 
     def forget(self) -> None:
         """A forgotten ID pays again, so the removed payments must never return."""

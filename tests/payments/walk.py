@@ -35,6 +35,7 @@ OUTCOMES = [
     "priced without",
     "retries of a confirmed order",
     "retries of a removed order",
+    "retries by an outdated copy",
     "starts of followers",
     "states of followers",
 ]

@@ -157,6 +157,11 @@ impl NetworkHandle {
         SyncProgress::of(chain, peers, self.minimum_work)
     }
 
+    /// Returns whether the node has yet to fetch the mempool of its first peers.
+    pub(crate) fn lacks_mempool(&self) -> bool {
+        self.peer_chains.borrow().lacks_mempool
+    }
+
     pub(crate) fn counters(&self) -> &Counters {
         &self.counters
     }

@@ -19,7 +19,7 @@ use crate::miner::{HashRate, MinerHandle, StratumHandle};
 use crate::network::{Controls, NetworkHandle, SyncProgress, has_had_peers};
 use crate::rpc::error::{RpcError, stopped};
 use crate::rpc::server::long_polls::LongPolls;
-use crate::wallet_service::{Peers, WalletContext, WalletService};
+use crate::wallet_service::{Peers, Progress, WalletContext, WalletService};
 
 /// Handles to the running node's services, shared by all RPC calls.
 pub(crate) struct RpcContext {
@@ -74,6 +74,17 @@ impl Peers for NodePeers {
         let network = self.network.as_ref();
         network.is_none_or(|it| it.status().borrow().peers == 0)
             && self.database.parent().is_some_and(has_had_peers)
+    }
+
+    fn progress(&self) -> Progress {
+        let network = self.network.as_ref();
+        let sync = SyncProgress::with(network, self.chain.reader());
+        Progress {
+            is_behind: sync.is_behind(),
+            is_connecting: sync.connecting || network.is_some_and(NetworkHandle::lacks_mempool),
+            height: sync.height,
+            target: sync.target,
+        }
     }
 
     fn is_chain_partial(&self) -> bool {

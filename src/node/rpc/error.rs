@@ -312,13 +312,16 @@ impl From<wallet_service::Error> for RpcError {
             | Error::ForeignCursor
             | Error::IdInUse { .. }
             | Error::InvalidCoinLock(_) => code::INVALID_PARAMETER,
-            Error::UnknownTransaction | Error::NotAbandonable => code::INVALID_ADDRESS_OR_KEY,
-            Error::IdUndecided { .. } => code::CLIENT_IN_INITIAL_DOWNLOAD,
+            Error::UnknownTransaction | Error::NotAbandonable | Error::ForeignAddress(_) => {
+                code::INVALID_ADDRESS_OR_KEY
+            }
+            Error::CatchingUp => code::CLIENT_IN_INITIAL_DOWNLOAD,
             Error::MempoolChainLimit => code::WALLET_INSUFFICIENT_FUNDS,
             Error::StartupListUnreadable(_)
             | Error::StartupListUpdate(_)
             | Error::NoSuchCoin(_)
             | Error::IdFailed { .. }
+            | Error::RepeatsWaiting { .. }
             | Error::Rescanning
             | Error::ShuttingDown
             | Error::PrivateKeysDisabled

@@ -1,17 +1,21 @@
 //! Keeps a wallet's file, journal and history together: where they are created, copied and used.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use quarry_core::os::files::is_mount_point;
-use quarry_core::primitives::PubkeyHash;
+use quarry_core::primitives::{ChainId, PubkeyHash};
 use zeroize::Zeroizing;
 
 use super::error::WalletError;
 use super::paths::{three_files, wallet_file, wallet_name, wallets_dir};
+use super::persist::history::History;
 use super::persist::io::WriteLock;
 use super::persist::journal::{Journal, has_line_of};
+use super::persist::outgoing::Outgoing;
+use super::tx_store::TxRecord;
 
 /// Fails unless the wallet `id` can be written to the path of `lock`. A journal or a history may remain
 /// there only from the same wallet, whose IDs it then keeps.
@@ -48,6 +52,35 @@ pub(super) fn collect_ids(
         }
     }
     journal.save(lock)
+}
+
+/// Abandons in the wallet `id`, which is about to be restored at the path of `lock`, what it has abandoned
+/// under other names in the data directory. `backup` is the journal of the backup.
+pub(super) fn collect_abandoned(
+    lock: &WriteLock,
+    id: PubkeyHash,
+    data_dir: &Path,
+    backup: &Journal,
+) -> Result<(), WalletError> {
+    // Unlike a journal, a history never drops an abandoned transaction.
+    let mut records: BTreeMap<ChainId, Vec<TxRecord>> = BTreeMap::new();
+    for other in names_of(data_dir, id) {
+        for ((chain, _), record) in History::new(&other, id).abandoned()? {
+            records.entry(chain).or_default().push(record);
+        }
+    }
+    let mut journal = Journal::open(lock.path(), id)?;
+    for (chain, mut records) in records {
+        records.sort_by_key(|record| record.seen);
+        History::new(lock.path(), id).append(lock, chain, &records)?;
+        // A load applies the journal after the history, so the journal must agree.
+        let in_backup: Vec<Outgoing> = records
+            .iter()
+            .filter_map(|record| backup.sent().get(&chain, &record.tx.txid()).cloned())
+            .collect();
+        journal.adopt_abandoned(lock, chain, &in_backup)?;
+    }
+    Ok(())
 }
 
 /// Returns the paths of the wallet `id` in the data directory: one for each name that it has there.

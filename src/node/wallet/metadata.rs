@@ -1,7 +1,7 @@
 //! Wallet metadata: address labels, transaction records and locked coins.
 
 use std::collections::{BTreeMap, HashSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use itertools::Itertools;
 use quarry_core::primitives::{ChainId, OutPoint, PubkeyHash, Txid};
@@ -103,9 +103,7 @@ impl Wallet {
         chain: ChainId,
         id: &str,
     ) -> Result<(), WalletError> {
-        let mut paths = names_of(data_dir, self.file.id);
-        paths.retain(|path| *path != self.path);
-        for path in paths {
+        for path in self.other_names(data_dir) {
             let mut other = Journal::open(&path, self.file.id)?;
             self.modify_journal(|journal, lock| journal.adopt_id(lock, &other, chain, id))?;
             let lock = WriteLock::acquire(&path)?;
@@ -113,6 +111,37 @@ impl Wallet {
             other.adopt_id(&lock, &self.journal, chain, id)?;
         }
         Ok(())
+    }
+
+    /// Abandons outgoing transactions in the journals of this wallet's other names in `data_dir`.
+    pub(crate) fn share_abandoned(
+        &self,
+        data_dir: &Path,
+        chain: ChainId,
+        abandoned: &[Outgoing],
+    ) -> Result<(), WalletError> {
+        for path in self.other_names(data_dir) {
+            let lock = WriteLock::acquire(&path)?;
+            Journal::open(&path, self.file.id)?.adopt_abandoned(&lock, chain, abandoned)?;
+        }
+        Ok(())
+    }
+
+    fn other_names(&self, data_dir: &Path) -> Vec<PathBuf> {
+        let mut paths = names_of(data_dir, self.file.id);
+        paths.retain(|path| *path != self.path);
+        paths
+    }
+
+    /// Returns whether another name of the wallet, or another process, has written to the journal since
+    /// the last call.
+    pub(crate) const fn take_has_foreign_entries(&mut self) -> bool {
+        self.journal.take_has_replayed()
+    }
+
+    /// Records the idempotency key of a payment that the wallet has already.
+    pub(crate) fn record_id(&mut self, key: PaymentId) -> Result<(), WalletError> {
+        self.modify_journal(|journal, lock| journal.add_id(lock, key))
     }
 
     /// Records outgoing transactions in the journal, either before broadcast or after they were

@@ -14,6 +14,7 @@
 //! | `descriptor` | output descriptors |
 //! | `persist` | the wallet file, its journal and its history |
 //! | `metadata` | labels, transaction records, locked coins |
+//! | `payment_tag` | the mark that the payment of an ID carries |
 //! | `tx_store` | the state of each transaction, UTXOs and balances |
 //! | `balance` | balances computed from a list of UTXOs, without history |
 //! | `spend` | coin selection, transaction building and signing |
@@ -28,6 +29,7 @@ mod files;
 mod keychain;
 mod metadata;
 mod paths;
+mod payment_tag;
 mod persist;
 pub(crate) mod psbt;
 pub mod spend;
@@ -66,6 +68,7 @@ pub(crate) use paths::{
     WalletStamp, files_of_wallet, stamp_of, three_files, wallet_name, wallets_dir,
 };
 pub use paths::{meant_name, wallet_file};
+pub(crate) use payment_tag::{PaymentTag, TagMatch};
 pub(crate) use persist::outgoing::Outgoing;
 pub(crate) use persist::payment_ids::PaymentId;
 pub(crate) use psbt::{InputState, Psbt, PsbtError, PsbtKey};

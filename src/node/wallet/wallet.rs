@@ -16,7 +16,7 @@ use quarry_core::primitives::{PubkeyHash, sha256, unix_now};
 
 use super::copies;
 use super::error::WalletError;
-use super::files::{check_vacant, collect_ids};
+use super::files::{check_vacant, collect_abandoned, collect_ids};
 use super::keychain::encryption::KdfParams;
 use super::keychain::hd;
 use super::keychain::mnemonic::{self, Entropy};
@@ -167,6 +167,7 @@ impl Wallet {
             copies::check_clear_copy(data_dir, file.id)?;
         }
         collect_ids(&lock, file.id, data_dir)?;
+        collect_abandoned(&lock, file.id, data_dir, &copied.journal)?;
         let hash = copied.copy_to(&lock, &mut file)?;
         Self::of_file(path, file, hash, copied.unlocked)
     }

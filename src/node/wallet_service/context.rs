@@ -4,15 +4,32 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quarry_core::consensus::{ChainSpec, Retarget};
+use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
 use tokio_util::sync::CancellationToken;
 
 use super::error::{Error, db_read};
 use crate::chain::{ChainHandle, ChainReader, Clock};
 use crate::mempool::MempoolHandle;
+use crate::wallet::FeeRate;
+
+/// How much the node has of what its peers have.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Progress {
+    /// Whether the best known chain is more than a few blocks ahead.
+    pub(crate) is_behind: bool,
+    /// Whether the node still looks for its first peers, or has yet to fetch their mempool.
+    pub(crate) is_connecting: bool,
+    /// The height up to which the node has the blocks of the best known chain.
+    pub(crate) height: u32,
+    /// The height of that chain.
+    pub(crate) target: u32,
+}
 
 /// What wallets need to know about the network. The methods may read a file.
 pub(crate) trait Peers: Send + Sync {
+    fn progress(&self) -> Progress;
+
     /// Whether the node is about to get blocks that may change what has become of a payment.
     fn is_chain_partial(&self) -> bool;
 
@@ -45,6 +62,16 @@ impl WalletContext {
 
     pub(super) fn now(&self) -> u64 {
         (self.clock)()
+    }
+
+    pub(super) fn address(&self, hash: PubkeyHash) -> Address {
+        Address::new(hash, self.spec().address_version)
+    }
+
+    /// The lowest fee rate that the mempool accepts, which rises when it is full.
+    pub(crate) fn minimum_fee_rate(&self) -> FeeRate {
+        let info = self.mempool.info_blocking();
+        FeeRate::per_kilobyte(info.map_or(0, |info| info.min_fee_rate.max(info.min_relay_fee)))
     }
 
     pub(super) fn check_shutdown(&self) -> Result<(), Error> {

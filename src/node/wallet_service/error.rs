@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::io;
 use std::path::PathBuf;
 
+use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, OutPoint, Txid};
 use quarry_core::util::input::quoted;
 
@@ -82,9 +83,15 @@ pub enum Error {
         state: String,
     },
     #[error(
-        "the state of the payment {txid} with the ID {} is unknown until the node has all blocks; try again with the same ID", quoted(.id)
+        "the node is catching up with its network, which may have a payment with this ID; try again with the same ID"
     )]
-    IdUndecided { id: String, txid: Txid },
+    CatchingUp,
+    #[error(
+        "nothing was sent: the payment {txid} has the same recipient and amount, and is {state}. It can still arrive, so wait for it. If this is another order, give it a new ID (`send --id`). `abandontransaction {txid}` also allows a repeat, but both payments arrive if another node confirms the first"
+    )]
+    RepeatsWaiting { txid: Txid, state: String },
+    #[error("{0} is not an address of this wallet")]
+    ForeignAddress(Address),
     /// Insufficient funds (`source`) while the stuck transaction `txid` reserves wallet coins.
     #[error(
         "a stuck transaction reserves wallet coins, because a reorg removed another of its inputs: call the RPC method `abandontransaction {txid}` to free them"

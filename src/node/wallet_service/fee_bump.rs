@@ -9,7 +9,9 @@ use super::relatives::ancestor_fee;
 use super::spend;
 use super::spend::{SpendRequest, TxMetadata};
 use crate::wallet::spend::coin_selection::tx_bytes;
-use crate::wallet::{self, FeeRate, PreparedTransaction, SignedTransaction, WalletCoin};
+use crate::wallet::{
+    self, FeeRate, PaymentTag, PreparedTransaction, SignedTransaction, WalletCoin,
+};
 
 /// Default fee rate increase in sat/kvB (Bitcoin Core, `WALLET_INCREMENTAL_RELAY_FEE`).
 const DEFAULT_INCREMENT: u64 = 5_000;
@@ -89,6 +91,7 @@ pub(crate) fn prepare_replacement(
         confirmations: 1..=u32::MAX,
         fee_payers,
         lock_time: Some(original.tx.lock_time).filter(|time| *time > tip_height),
+        tag: PaymentTag::of(&original.tx),
         least_fee,
         max_fee: bump.max_fee,
         replaceable: bump.replaceable,

@@ -1,8 +1,10 @@
 //! Saves the transaction store's records to the wallet's history, and restores them.
 
 use quarry_core::primitives::{Block, BlockHash, ChainId, PubkeyHash, Txid};
+use quarry_core::util::log;
 use quarry_core::util::progress::ProgressLog;
 
+use super::abandoned::share_abandoned;
 use super::active_chain::is_in_chain_of;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -141,12 +143,22 @@ fn save_batch(
         Ok(block.and_then(|(_, block)| block.transactions.get(index as usize).cloned()))
     };
     let (mut records, mut outgoing) = (Vec::new(), Vec::new());
+    let mut newly_abandoned = Vec::new();
     let chain = context.spec().chain_id();
     for known in batch {
         if let Some(record) = tx_store.record(known, &mut read)? {
+            // What the journal has abandoned already is shared, or has come from another name.
+            let sent = wallet.outgoing_payment(&chain, &known.txid);
+            if record.abandoned && sent.is_none_or(|sent| !sent.abandoned) {
+                newly_abandoned.push(known.txid);
+            }
             outgoing.extend(journal_update(&chain, wallet, known, &record));
             records.push(record);
         }
+    }
+    // The unusable files of another name must not stop this one.
+    if let Err(error) = share_abandoned(context, wallet, tx_store, &newly_abandoned) {
+        log::warn!(%error, "cannot abandon a payment under another name of this wallet");
     }
     if !outgoing.is_empty() {
         record_outgoing(context, wallet, tx_store, &outgoing, None)?;

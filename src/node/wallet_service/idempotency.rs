@@ -4,16 +4,18 @@ use std::borrow::Cow;
 use std::sync::{Mutex, MutexGuard};
 
 use itertools::Itertools;
-use quarry_core::primitives::{Amount, sha256};
+use quarry_core::primitives::{Amount, ChainId, PubkeyHash, Txid, sha256};
 use quarry_core::util::input::trim;
 use quarry_core::util::sync::lock;
 
+use super::catch_up::Lag;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::fate::Fate;
 use super::open::OpenWallet;
 use super::spend_request::SpendRequest;
-use crate::wallet::{PaymentId, SignedTransaction, WalletTx};
+use super::tagged::{self, Tagged};
+use crate::wallet::{PaymentId, PaymentTag, SignedTransaction, WalletTx};
 
 /// The longest key in characters, as in Stripe's API.
 const MAX_CHARACTERS: usize = 255;
@@ -40,58 +42,112 @@ static KEYS: [Mutex<()>; 256] = [const { Mutex::new(()) }; 256];
 #[derive(Debug)]
 pub(crate) struct KeyedRequest {
     id: String,
-    request: String,
+    /// Only the recipients and their amounts count, so that a retry may have a new fee estimate.
+    recipients: Vec<(PubkeyHash, Amount)>,
     _turn: MutexGuard<'static, ()>,
 }
 
 impl KeyedRequest {
-    /// Only the recipients and their amounts count, so that a retry may have a new fee estimate.
-    pub(crate) fn new(id: String, request: &SpendRequest) -> Self {
-        let mut bytes = Vec::new();
-        for (hash, amount) in request.recipients.iter().sorted() {
-            bytes.extend(hash.as_bytes());
-            bytes.extend(amount.units().to_le_bytes());
-        }
-        let request = hex::encode(sha256(&bytes));
+    pub(super) fn new(id: String, request: &SpendRequest) -> Self {
         let _turn = lock(&KEYS[usize::from(sha256(trim(&id).as_bytes())[0])]);
-        Self { id, request, _turn }
+        Self {
+            id,
+            recipients: request.recipients.clone(),
+            _turn,
+        }
     }
 
     /// Returns the receipt of the payment that has used the key, if there is one.
     ///
     /// # Errors
-    /// That payment has other recipients or amounts, or has failed on the chain that the node has.
-    pub(crate) fn first_receipt(
+    /// That payment has other recipients or amounts, or has failed. Or the node lags, so that neither
+    /// the failure nor the absence of a payment is certain.
+    pub(super) fn first_receipt(
+        &self,
+        context: &WalletContext,
+        open: &mut OpenWallet<'_>,
+        lag: Lag,
+    ) -> Result<Option<PaymentId>, Error> {
+        // A download may have begun while the wallet was synced.
+        let is_certain = lag == Lag::None && !context.peers.progress().is_behind;
+        let Some(first) = self.first_payment(context, open)? else {
+            return is_certain.then_some(None).ok_or(Error::CatchingUp);
+        };
+        let id = first.id.clone();
+        let txid = first.txid;
+        if first.request != self.request_hash() {
+            return Err(Error::IdInUse { id, txid });
+        }
+        // The restore of a snapshot can leave a key whose transaction the wallet no longer has.
+        let current = find(context, open, &id);
+        let fate = current.map_or(Fate::Dropped, |tx| Fate::of(context, open, &tx));
+        // Another name of the wallet may have paid since this one's sync.
+        if !fate.state().has_failed()
+            || context.mempool.get_blocking(txid).is_some()
+            || db_read(context.reader().transaction(&txid))?.is_some()
+        {
+            return Ok(Some(first));
+        }
+        if !is_certain {
+            return Err(Error::CatchingUp);
+        }
+        let state = fate.to_string();
+        Err(Error::IdFailed { id, txid, state })
+    }
+
+    /// Looks for the key in the journals of all the wallet's names, and then for its tag. A payment
+    /// that is found by its tag gets the key in the journal.
+    fn first_payment(
         &self,
         context: &WalletContext,
         open: &mut OpenWallet<'_>,
     ) -> Result<Option<PaymentId>, Error> {
         open.wallet
             .share_id(&context.data_dir, open.chain, &self.id)?;
-        let Some(first) = open.wallet.payment_ids().get(open.chain, &self.id) else {
+        if let Some(first) = open.wallet.payment_ids().get(open.chain, &self.id) {
+            return Ok(Some(first.clone()));
+        }
+        let Some(tag) = self.tag(open) else {
             return Ok(None);
         };
-        let (id, txid) = (first.id.clone(), first.txid);
-        let current = find(context, open, &id);
-        if first.request != self.request {
-            return Err(Error::IdInUse { id, txid });
+        match tagged::find(context, open, tag, &self.recipients)? {
+            Some(Tagged::Equal { txid, fee, change }) => {
+                let first = self.record_of(open.chain, txid, fee, change);
+                open.wallet.record_id(first.clone())?;
+                Ok(Some(first))
+            }
+            Some(Tagged::Different(txid)) => {
+                let id = self.id.clone();
+                Err(Error::IdInUse { id, txid })
+            }
+            None => Ok(None),
         }
-        let receipt = first.clone();
-        // The restore of a snapshot can leave a key whose transaction the wallet no longer has.
-        let fate = current.map_or(Fate::Dropped, |tx| Fate::of(context, open, &tx));
-        // Another name of the wallet may have paid since this one's sync.
-        if !fate.state().has_failed() || context.mempool.get_blocking(txid).is_some() {
-            return Ok(Some(receipt));
+    }
+
+    fn tag(&self, open: &OpenWallet<'_>) -> Option<PaymentTag> {
+        open.wallet
+            .payment_tag(open.coin_type, open.chain, &self.id)
+    }
+
+    /// Returns the tag for a new payment. The wallet must be unlocked, because one that has only
+    /// imported coins may lack its account.
+    pub(super) fn new_tag(&self, open: &mut OpenWallet<'_>) -> Result<PaymentTag, Error> {
+        if let Some(tag) = self.tag(open) {
+            return Ok(tag);
         }
-        if context.peers.is_chain_partial() {
-            return Err(Error::IdUndecided { id, txid });
+        open.wallet.ensure_account(open.coin_type)?;
+        Ok(self
+            .tag(open)
+            .expect("a wallet's accounts have valid xpubs"))
+    }
+
+    fn request_hash(&self) -> String {
+        let mut bytes = Vec::new();
+        for (hash, amount) in self.recipients.iter().sorted() {
+            bytes.extend(hash.as_bytes());
+            bytes.extend(amount.units().to_le_bytes());
         }
-        // The download may have ended since the wallet's sync.
-        if db_read(context.reader().transaction(&txid))?.is_some() {
-            return Ok(Some(receipt));
-        }
-        let state = fate.to_string();
-        Err(Error::IdFailed { id, txid, state })
+        hex::encode(sha256(&bytes))
     }
 
     pub(super) fn id(&self) -> &str {
@@ -99,13 +155,18 @@ impl KeyedRequest {
     }
 
     pub(super) fn record(&self, context: &WalletContext, signed: &SignedTransaction) -> PaymentId {
+        let change = signed.change.unwrap_or(Amount::ZERO);
+        self.record_of(context.spec().chain_id(), signed.txid, signed.fee, change)
+    }
+
+    fn record_of(&self, chain: ChainId, txid: Txid, fee: Amount, change: Amount) -> PaymentId {
         PaymentId {
-            chain: context.spec().chain_id(),
+            chain,
             id: self.id.clone(),
-            request: self.request.clone(),
-            txid: signed.txid,
-            fee: signed.fee,
-            change: signed.change.unwrap_or(Amount::ZERO),
+            request: self.request_hash(),
+            txid,
+            fee,
+            change,
         }
     }
 }

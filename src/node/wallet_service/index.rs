@@ -20,7 +20,7 @@ use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
 
 /// The directory of the indexes, within that of a network.
 pub(crate) const INDEX_DIRECTORY: &str = "wallet-index";
-const FORMAT_VERSION: u32 = 3;
+const FORMAT_VERSION: u32 = 4;
 
 /// Rows in memory at which a checkpoint is written: those of 3,000 rewards, or about 1 MiB. With
 /// more, a start would replay more blocks; with fewer, small wallets would each open a database.

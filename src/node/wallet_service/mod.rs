@@ -15,19 +15,23 @@
 //! | `candidates`, `merge` | the coins that are offered to coin selection, or merged |
 //! | `spend_request`, `relatives` | the options of a new transaction; its relatives in the mempool |
 //! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
+//! | `pay`, `catch_up` | the steps and checks of a payment; the wait for the network before it |
 //! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
 //! | `journal`, `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
+//! | `abandoned` | abandoning them under a wallet's other names |
 //! | `addresses`, `address_cache` | labels and groupings; cached descriptors |
 //! | `fate` | whether a payment has arrived, still can, or is lost, and the events and cursors that report it |
-//! | `idempotency` | the keys with which a payment is safe to retry |
+//! | `idempotency`, `tagged` | the keys with which a payment is safe to retry; payments that are found by their tags |
 //! | `startup` | the list of wallets to load at startup |
 //! | `active_chain` | where a block or an address stands in the chain |
 //! | `context`, `error` | the node services that wallets use; errors |
 
+mod abandoned;
 mod active_chain;
 mod address_cache;
 pub(crate) mod addresses;
 mod candidates;
+pub(crate) mod catch_up;
 mod conflicts;
 mod context;
 mod discovery;
@@ -41,6 +45,7 @@ mod journal;
 mod loaded;
 mod merge;
 mod open;
+pub(crate) mod pay;
 pub(crate) mod psbt;
 mod rebroadcast;
 mod relatives;
@@ -49,6 +54,7 @@ pub(crate) mod spend;
 mod spend_request;
 mod startup;
 mod sync;
+mod tagged;
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -58,7 +64,7 @@ use std::{fs, io};
 
 pub(crate) use address_cache::AddressDisplay;
 pub(crate) use candidates::origin;
-pub(crate) use context::{Peers, WalletContext};
+pub(crate) use context::{Peers, Progress, WalletContext};
 pub(crate) use error::{BumpError, Error};
 use fate::{ChangeLog, PaymentEvent};
 pub(crate) use index::INDEX_DIRECTORY;

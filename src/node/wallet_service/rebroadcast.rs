@@ -6,6 +6,7 @@ use quarry_core::consensus::{RuleError, is_final};
 use quarry_core::primitives::{Transaction, Txid};
 use quarry_core::util::log;
 
+use super::abandoned::share_abandoned;
 use super::context::WalletContext;
 use super::error::Error;
 use super::fate::cancelled_by;
@@ -142,6 +143,7 @@ pub(crate) fn abandon(
         return Err(Error::NotAbandonable);
     }
     // Persist first, so that the inputs are not freed unless a restart would free them too.
+    share_abandoned(context, open.wallet, open.tx_store, &abandoned)?;
     open.wallet.abandon(&open.chain, &abandoned)?;
     open.tx_store.abandon(txid);
     history::save(context, open.wallet, (open.tx_store, open.index))

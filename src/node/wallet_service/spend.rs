@@ -225,6 +225,9 @@ pub(crate) fn prepare(
     if prepared.change.is_some() && change.is_none() {
         prepared.set_change_address(&change_address(context, open)?);
     }
+    if let Some(tag) = request.tag {
+        tag.apply(&mut prepared.tx);
+    }
     Ok(prepared)
 }
 

@@ -8,9 +8,10 @@ use super::context::WalletContext;
 use super::relatives::ancestor_fee;
 use crate::wallet::spend::coin_selection::tx_bytes;
 use crate::wallet::spend::tx_builder;
-use crate::wallet::{FeeRate, MAX_TX_BYTES, PaymentError, WalletCoin};
+use crate::wallet::{FeeRate, MAX_TX_BYTES, PaymentError, PaymentTag, WalletCoin};
 
 /// The recipients and options of a transaction to build.
+#[derive(Clone)]
 pub(crate) struct SpendRequest {
     pub(crate) recipients: Vec<(PubkeyHash, Amount)>,
     /// Indexes of the recipients whose amounts the fee is subtracted from.
@@ -32,6 +33,8 @@ pub(crate) struct SpendRequest {
     pub(crate) include_unsafe: bool,
     /// The transaction's `nLockTime`; `None` discourages fee sniping, where that is safe.
     pub(crate) lock_time: Option<u32>,
+    /// The tag of the payment's ID, which takes the place of the lock time.
+    pub(crate) tag: Option<PaymentTag>,
     /// Minimum absolute fee, regardless of the fee rate.
     pub(crate) least_fee: Amount,
     /// Maximum absolute fee.
@@ -57,6 +60,7 @@ impl SpendRequest {
             confirmations: 0..=u32::MAX,
             include_unsafe: false,
             lock_time: None,
+            tag: None,
             least_fee: Amount::ZERO,
             max_fee: tx_builder::default_max_fee(),
             replaceable: true,

@@ -17,6 +17,7 @@ use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use super::abandoned::adopt_abandoned;
 use super::active_chain::SETTLED_DEPTH;
 use super::conflicts::find_conflicts;
 use super::context::WalletContext;
@@ -99,6 +100,7 @@ impl SyncState {
             }
             let unchecked = std::mem::take(&mut current.unchecked);
             find_conflicts(context, &mut current.tx_store, &unchecked)?;
+            adopt_abandoned(context.spec().chain_id(), wallet, &mut current.tx_store);
             current.save(context, wallet);
             current.index.check()?;
             // A rescan ends at a tip that was current during this call. The events since then are

@@ -47,6 +47,11 @@ impl Reporter {
         self.bandwidth.total().received
     }
 
+    /// Returns what handles last saw of the peers' chains.
+    pub(crate) fn published_chains(&self) -> PeerChains {
+        *self.peer_chains.borrow()
+    }
+
     /// Passes each peer's byte counters to its activity record.
     pub(crate) fn sample_activity(&self, ctx: &mut Context) {
         let now = ctx.now();
@@ -56,8 +61,13 @@ impl Reporter {
     }
 
     /// Publishes the current status, and notifies subscribers if it has changed.
-    pub(crate) fn publish(&self, ctx: &Context, discovery: &Discovery, sync: &SyncDriver) {
-        let chains = sync.chains(ctx);
+    pub(crate) fn publish(
+        &self,
+        ctx: &Context,
+        discovery: &Discovery,
+        sync: &SyncDriver,
+        chains: PeerChains,
+    ) {
         let have_chains_changed = self.peer_chains.send_replace(chains) != chains;
         // The miners wait for this status. `invalidateblock` can pause them without any other change.
         let must_notify = have_chains_changed || sync.progress(ctx).pauses_mining();

@@ -37,6 +37,8 @@ struct Peer {
     /// When the next comparison is due.
     due: Option<Duration>,
     has_gap: bool,
+    /// Whether a comparison has ended, or has proved needless.
+    is_compared: bool,
     /// Our tip when we last found transactions here that we could not accept.
     blocked_at: Option<BlockHash>,
     /// The rest of the current comparison, with the time at which the last page ended.
@@ -87,6 +89,7 @@ impl MempoolSync {
             digest,
             due: Some(now),
             has_gap: false,
+            is_compared: false,
             blocked_at: None,
             next: None,
             stall_at: None,
@@ -133,6 +136,7 @@ impl MempoolSync {
         if let Some(peer) = self.peers.get_mut(&key) {
             peer.stall_at = None;
             peer.next = next.map(|cursor| (now, cursor));
+            peer.is_compared |= next.is_none();
         }
     }
 
@@ -142,6 +146,21 @@ impl MempoolSync {
         peers.any(|peer| {
             peer.due.is_some() || peer.next.is_some() || peer.blocked_at.is_some_and(|at| at != tip)
         })
+    }
+
+    /// Whether we have trusted peers, but the mempool of none. One is enough, so that no peer can
+    /// prolong this beside others.
+    pub(crate) fn lacks_mempool(&self) -> bool {
+        let trusted = || self.peers.values().filter(|peer| peer.is_trusted);
+        trusted().next().is_some() && !trusted().any(|peer| peer.is_compared)
+    }
+
+    /// Whether the first comparison can still wait for the peer's last few blocks, whose coins its
+    /// transactions may spend.
+    pub(crate) fn can_await_blocks(&self, now: Duration) -> bool {
+        let is_new = |peer: &Peer| peer.due.is_some_and(|due| now < due + STALL_TIMEOUT);
+        let mut trusted = self.peers.values().filter(|peer| peer.is_trusted);
+        self.lacks_mempool() && trusted.all(is_new)
     }
 
     /// Starts the turn of the peer that has waited longest. `ours` is our digest.
@@ -160,6 +179,7 @@ impl MempoolSync {
             // The digest of an empty mempool is 0.
             if !peer.has_gap && [Some(ours), Some(0)].contains(&peer.digest) {
                 (peer.due, peer.next) = (None, None);
+                peer.is_compared = true;
             }
             is_busy[usize::from(peer.is_trusted)] |= peer.stall_at > Some(now);
         }
@@ -227,6 +247,34 @@ mod tests {
             sync.on_status(ms(9_000), PeerKey(key), true, digest);
         }
         assert_eq!(compare_all(&mut sync, 9_000), [2], "not the basic peer");
+    }
+
+    #[test]
+    fn mempool_is_lacking_until_the_first_comparison_with_a_trusted_peer_ends() {
+        let mut sync = MempoolSync::default();
+        sync.on_status(ms(0), PeerKey(9), false, Some(0));
+        assert!(!sync.lacks_mempool());
+        for key in [0, 1] {
+            sync.on_status(ms(0), PeerKey(key), true, Some(2));
+        }
+        assert_eq!(turn(&mut sync, 0), Some(0));
+        sync.on_page(ms(1), PeerKey(0), Some(CURSOR));
+        assert!(sync.lacks_mempool());
+        sync.on_page(ms(2), PeerKey(0), None);
+        assert!(!sync.lacks_mempool());
+
+        let mut sync = with_peers(&[Some(OURS)]);
+        assert_eq!(turn(&mut sync, 0), None);
+        assert!(!sync.lacks_mempool());
+    }
+
+    #[test]
+    fn only_the_first_comparison_awaits_blocks_and_not_for_long() {
+        let mut sync = with_peers(&[Some(2)]);
+        assert!(sync.can_await_blocks(ms(1)) && !sync.can_await_blocks(STALL_TIMEOUT));
+        assert_eq!(compare_all(&mut sync, 1), [0]);
+        sync.on_status(ms(2), PeerKey(0), true, Some(3));
+        assert!(!sync.can_await_blocks(ms(2)));
     }
 
     #[test]

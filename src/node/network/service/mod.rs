@@ -130,12 +130,7 @@ impl Service {
             self.apply_effects();
             self.validate_gossip();
             self.transactions.publish_due(&mut self.ctx);
-            // Transactions that spend the coins of missing blocks could not be accepted.
-            if self.mempool_sync.has_work(&self.ctx) && !self.sync.progress(&self.ctx).is_syncing()
-            {
-                self.mempool_sync
-                    .request_page(&mut self.ctx, &self.transactions);
-            }
+            self.sync_mempool();
             self.discovery.save_if_due(&mut self.ctx);
             self.hasten(tick.as_mut());
         }
@@ -798,12 +793,31 @@ impl Service {
         self.compact.drive(&mut self.ctx, &mut self.blocks, input);
     }
 
+    /// Starts a comparison of mempools that is due, and reports the end of the first one.
+    fn sync_mempool(&mut self) {
+        if self.mempool_sync.has_work(&self.ctx) && !self.awaits_blocks() {
+            self.mempool_sync
+                .request_page(&mut self.ctx, &self.transactions);
+        }
+        let lacks_mempool = self.mempool_sync.schedule.lacks_mempool();
+        if lacks_mempool != self.reporter.published_chains().lacks_mempool {
+            self.publish_status();
+        }
+    }
+
+    /// Transactions that spend the coins of missing blocks could not be accepted.
+    fn awaits_blocks(&self) -> bool {
+        let can_wait = self.mempool_sync.schedule.can_await_blocks(self.ctx.now());
+        self.sync.progress(&self.ctx).is_syncing() || (can_wait && self.sync.is_busy())
+    }
+
     fn publish_status(&mut self) {
         startup::update(&mut self.ctx, &self.dialing.dialer, self.sync.is_busy());
-        let chains = self.sync.chains(&self.ctx);
+        let mut chains = self.sync.chains(&self.ctx);
+        chains.lacks_mempool = self.mempool_sync.schedule.lacks_mempool();
         self.diagnoser.on_chains(&self.ctx, chains);
         self.reporter
-            .publish(&self.ctx, &self.discovery, &self.sync);
+            .publish(&self.ctx, &self.discovery, &self.sync, chains);
     }
 
     /// Flushes pending gossip and saves the peers file. Connections close when the swarm is

@@ -284,6 +284,7 @@ impl Sync {
             claim: self.best_claim(is_trusted),
             has_other_chain: self.shared.peers.values().any(lacks_best),
             is_connecting: false,
+            lacks_mempool: false,
         }
     }
 

@@ -285,4 +285,6 @@ pub(crate) struct PeerChains {
     pub(crate) has_other_chain: bool,
     /// Whether the node still waits for its peers after its start.
     pub(crate) is_connecting: bool,
+    /// Whether the node has yet to fetch the mempool of its first peers.
+    pub(crate) lacks_mempool: bool,
 }

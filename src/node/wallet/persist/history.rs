@@ -12,7 +12,7 @@
 //!   Whatever else a power loss removes is recorded again from the
 //!   chain, the mempool or the journal, if it is still there.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -116,6 +116,25 @@ impl History {
             line.map_err(|source| io::io_error("read", &self.path, source))
                 .transpose()
         }))
+    }
+
+    /// Returns the latest record of each transaction that is abandoned, by its chain and txid.
+    pub(crate) fn abandoned(self) -> Result<BTreeMap<(ChainId, Txid), TxRecord>, WalletError> {
+        let mut abandoned = BTreeMap::new();
+        for line in self.lines()? {
+            let line = line?;
+            let chain = line.chain;
+            let Some(record) = line.record() else {
+                continue;
+            };
+            let key = (chain, record.tx.txid());
+            if record.abandoned {
+                abandoned.insert(key, record);
+            } else {
+                abandoned.remove(&key);
+            }
+        }
+        Ok(abandoned)
     }
 
     /// Returns the size of the file in bytes.

@@ -5,9 +5,9 @@
 //! revealed. Replaying the lines in order rebuilds the state. A payment therefore has a constant
 //! cost, and the wallet file does not grow with the transactions sent.
 //!
-//! The journal holds no private keys. Losing it loses only the idempotency keys, and the outgoing
-//! transactions recorded nowhere else, with their metadata. The newest addresses are then revealed
-//! again unless they have received funds.
+//! The journal holds no private keys. Losing it loses the outgoing transactions recorded nowhere
+//! else, their metadata, and the idempotency keys, of which only the tags remain. The newest
+//! addresses are then revealed again unless they have received funds.
 //!
 //! # Invariants
 //! - A line consists of a hex checksum, a space and an [`Entry`] in JSON. The checksum covers the
@@ -111,6 +111,8 @@ pub(crate) struct Journal {
     prune_pending: bool,
     /// Number of lines skipped as invalid.
     corrupt_lines: u64,
+    /// See [`Journal::take_has_replayed`].
+    has_replayed: bool,
     state: JournalState,
 }
 
@@ -138,6 +140,7 @@ impl Journal {
             compact_from: MIN_COMPACT_BYTES,
             prune_pending: false,
             corrupt_lines: 0,
+            has_replayed: false,
             state: JournalState::default(),
         };
         journal.refresh()?;
@@ -263,6 +266,7 @@ impl Journal {
                 break;
             }
             self.read += count as u64;
+            self.has_replayed = true;
             match parse_line(&self.wallet, &line) {
                 Some(entry) => self.state.apply(entry),
                 None => self.corrupt_lines += 1,
@@ -356,6 +360,38 @@ impl Journal {
         let known = known.filter(|txid| self.state.sent.get(&chain, txid).is_some());
         let entries: Vec<Entry> = known.map(|txid| Entry::Abandoned { chain, txid }).collect();
         self.append(lock, entries)
+    }
+
+    /// Records transactions that another name of the wallet has abandoned, also those that are new here.
+    pub(crate) fn adopt_abandoned(
+        &mut self,
+        lock: &WriteLock,
+        chain: ChainId,
+        abandoned: &[Outgoing],
+    ) -> Result<(), WalletError> {
+        let mut entries = Vec::new();
+        for sent in abandoned {
+            let txid = sent.txid;
+            entries.push(match self.sent().get(&chain, &txid) {
+                Some(_) => Entry::Abandoned { chain, txid },
+                None => Entry::Sent(OutgoingRecord {
+                    abandoned: true,
+                    ..OutgoingRecord::of(chain, sent)
+                }),
+            });
+        }
+        self.append(lock, entries)
+    }
+
+    /// Returns whether the journal has replayed lines since the last call. It does not replay those that
+    /// it has appended itself.
+    pub(crate) const fn take_has_replayed(&mut self) -> bool {
+        std::mem::replace(&mut self.has_replayed, false)
+    }
+
+    /// Appends the key of a payment that was recognised by its tag.
+    pub(crate) fn add_id(&mut self, lock: &WriteLock, key: PaymentId) -> Result<(), WalletError> {
+        self.append(lock, vec![Entry::Keyed { key, sent: None }])
     }
 
     /// Removes an outgoing transaction that the mempool rejected.

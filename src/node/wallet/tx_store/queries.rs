@@ -433,6 +433,16 @@ impl TxStore {
         all.map(|entry| &entry.view)
     }
 
+    /// Returns the outgoing transactions, in any status, that have the lock time of a payment's tag.
+    pub(crate) fn outgoing_with_lock_time(
+        &self,
+        lock_time: u32,
+    ) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+        let confirmed = self.confirmed.tagged(lock_time).map(Cow::Owned);
+        let unconfirmed = self.unconfirmed.tagged(lock_time).map(Cow::Borrowed);
+        confirmed.chain(unconfirmed).filter(|tx| tx.is_outgoing())
+    }
+
     /// Returns a predicate for the addresses that a confirmed or mempool transaction pays.
     pub(crate) fn paid_addresses(&self) -> impl Fn(&PubkeyHash) -> bool {
         let credits = self.unconfirmed.in_mempool().flat_map(|tx| &tx.credits);

@@ -5,6 +5,8 @@ use quarry_core::primitives::{
     Amount, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
 };
 
+use crate::wallet::payment_tag::PaymentTag;
+
 /// Placeholder height of unconfirmed outputs.
 pub(super) const UNCONFIRMED: u32 = u32::MAX;
 
@@ -112,6 +114,7 @@ pub(crate) struct WalletTx {
     pub payees: Box<[Payee]>,
     /// The fee, known only if all inputs are the wallet's.
     pub fee: Option<Amount>,
+    pub(crate) lock_time: u32,
 }
 
 impl WalletTx {
@@ -166,7 +169,13 @@ impl WalletTx {
             // long as the wallet is loaded.
             payees: payees.as_slice().into(),
             fee,
+            lock_time: tx.lock_time,
         }
+    }
+
+    /// Returns the lock time, if it can be part of a [`PaymentTag`].
+    pub(crate) fn tagged_lock_time(&self) -> Option<u32> {
+        PaymentTag::is_lock_time(self.lock_time).then_some(self.lock_time)
     }
 
     /// Marks the transaction as sent by the wallet, and records its payees even if a reorg removed

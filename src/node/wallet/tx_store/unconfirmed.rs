@@ -38,6 +38,8 @@ pub(super) struct Unconfirmed {
     spends: BTreeSet<(OutPoint, Txid)>,
     /// The spender of each [`BlockConflict`], with the transaction that it conflicts with.
     double_spends: BTreeSet<(Txid, Txid)>,
+    /// The transactions that may have a payment's tag, with their lock times.
+    tagged: BTreeSet<(u32, Txid)>,
     pub(super) last_sequence: u64,
     /// The entries that were inserted or removed since this set was last taken. `None` until it first is.
     pub(super) changed: Option<HashSet<Txid>>,
@@ -83,6 +85,9 @@ impl Unconfirmed {
         let conflicts = entry.conflicts.iter();
         self.double_spends
             .extend(conflicts.map(|conflict| (conflict.spender, txid)));
+        if let Some(lock_time) = entry.view.tagged_lock_time() {
+            self.tagged.insert((lock_time, txid));
+        }
         self.entries.insert(txid, entry);
         self.note_change(txid);
     }
@@ -109,6 +114,7 @@ impl Unconfirmed {
         for conflict in &entry.conflicts {
             self.double_spends.remove(&(conflict.spender, *txid));
         }
+        self.tagged.remove(&(entry.view.lock_time, *txid));
         Some(entry)
     }
 
@@ -183,6 +189,14 @@ impl Unconfirmed {
 
     pub(super) fn dead_outgoing(&self) -> impl Iterator<Item = &Entry> {
         self.dead_outgoing.values().map(|id| &self.entries[id])
+    }
+
+    /// Returns the transactions, in any status, that have the lock time of a payment's tag.
+    pub(super) fn tagged(&self, lock_time: u32) -> impl Iterator<Item = &WalletTx> {
+        self.tagged
+            .range((lock_time, Txid::ZERO)..)
+            .take_while(move |(found, _)| *found == lock_time)
+            .map(|(_, txid)| &self.entries[txid].view)
     }
 
     /// Returns the transactions, in any status, that spend `point`.

@@ -88,6 +88,13 @@ fn is_version(
     tx: &WalletTx,
     other: &WalletTx,
 ) -> bool {
+    // A fee bump keeps the tag, so two tags belong to two orders.
+    if let (Some(lock_time), Some(other_lock_time)) =
+        (tx.tagged_lock_time(), other.tagged_lock_time())
+        && lock_time != other_lock_time
+    {
+        return false;
+    }
     let fee_difference = match tx.fee.zip(other.fee) {
         // That is an equal payment from another copy of the wallet, whose user expects both to arrive.
         Some((fee, other_fee)) if fee == other_fee => return false,

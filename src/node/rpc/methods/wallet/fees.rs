@@ -114,8 +114,8 @@ fn automatic_rate(
     let (mempool, block_size) = (&call.context.mempool, call.context.spec().max_block_size);
     let blocks = target.map(|it| conf_target(it.as_u64())).transpose()?;
     let estimate = blocks.and_then(|blocks| mempool.estimate_fee_blocking(blocks, block_size));
-    let info = mempool.info_blocking();
-    let minimum = info.map_or(0, |info| info.min_fee_rate.max(info.min_relay_fee));
+    let minimum = call.wallet_context().minimum_fee_rate();
+    let minimum = minimum.units_per_kilobyte();
     let (rate, reason) = match estimate {
         Some(estimate) if estimate.rate >= minimum => (estimate.rate, FeeReason::Estimate),
         None if minimum == 0 => (0, FeeReason::Fallback),

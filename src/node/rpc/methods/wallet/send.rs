@@ -12,12 +12,13 @@ use crate::rpc::json::raw_transaction::{REPLACEABLE, output_amount};
 use crate::rpc::methods::util::ESTIMATE_MODE;
 use crate::rpc::results::{DecimalAmount, MergeOutputs, SendFrom};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::PaymentError;
 use crate::wallet::spend::coin_selection::INPUT_BYTES;
-use crate::wallet::{PaymentError, PaymentId};
-use crate::wallet_service::fate::{self, SHALLOW_DEPTH};
-use crate::wallet_service::idempotency::{KeyedRequest, check_payment_id};
+use crate::wallet_service::catch_up::{self, Lag};
+use crate::wallet_service::idempotency::check_payment_id;
+use crate::wallet_service::pay::{self, Checks, Order, Receipt};
 use crate::wallet_service::spend::{SpendRequest, TxMetadata};
-use crate::wallet_service::{Error, OpenWallet, coins_to_merge, origin, spend};
+use crate::wallet_service::{Error, coins_to_merge, spend};
 
 /// The value of `sendfrom`'s `from` that stands for the whole wallet.
 const ANY_ADDRESS: &str = "*";
@@ -36,7 +37,7 @@ const ID: Param = optional(
     "id",
     Kind::Text,
     "Quarry: an idempotency key. A call that repeats it pays nothing and returns the first payment; \
-     it fails with -4 if that is lost or dropped, with -10 if the node must download blocks to know that, and with -8 if a recipient or amount differs",
+     it fails with -4 if that is lost or dropped, with -10 if the node must first catch up with its network, and with -8 if a recipient or amount differs",
 );
 /// The result description of `sendtoaddress` and `sendmany`.
 const SEND_RESULT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \"change\": n, \"fee_reason\": \"str\"} (object)";
@@ -149,88 +150,56 @@ fn from_and_to(call: &Call<'_>) -> Result<(Option<PubkeyHash>, PubkeyHash), RpcE
     Ok((from, call.args.required_address("to", version)?))
 }
 
-/// Parses the argument `id`, and returns it with the receipt of the payment that has used it.
-fn key_and_receipt(
+fn payment_id(call: &Call<'_>) -> Result<Option<String>, RpcError> {
+    let id = call.args.text(ID.name).map(check_payment_id);
+    id.transpose().map_err(RpcError::invalid_parameter)
+}
+
+/// Pays an order from the selected wallet. If its ID cannot be decided yet, waits out a brief lag.
+fn pay_order(
     call: &Call<'_>,
-    open: &mut OpenWallet<'_>,
-    request: &SpendRequest,
-) -> Result<(Option<KeyedRequest>, Option<PaymentId>), RpcError> {
-    let Some(id) = call.args.text(ID.name) else {
-        return Ok((None, None));
-    };
-    let id = check_payment_id(id).map_err(RpcError::invalid_parameter)?;
-    let key = KeyedRequest::new(id, request);
-    let receipt = key.first_receipt(&call.wallet_context(), open)?;
-    Ok((Some(key), receipt))
+    order: &Order,
+    rpc_error: impl Fn(Error) -> RpcError,
+) -> Result<Receipt, RpcError> {
+    let context = call.wallet_context();
+    let wallet = call.wallet()?.loaded;
+    let attempt =
+        |lag| wallet.with_synced(&context, |open| pay::pay(&context, open, order, lag))?;
+    let lag = order.id.as_ref().map_or(Lag::None, |_| Lag::of(&context));
+    match attempt(lag) {
+        Err(Error::CatchingUp) if lag == Lag::Brief => {
+            call.long_poll(|| catch_up::wait(&context))??;
+            attempt(Lag::None).map_err(rpc_error)
+        }
+        result => result.map_err(rpc_error),
+    }
 }
 
 fn sendfrom(call: &Call<'_>) -> RpcResult {
     let (from, to) = from_and_to(call)?;
     let paid = call.args.positive_amount("amount")?;
     let (rate, _) = fees::requested_rate(call, None)?;
-    let context = call.wallet_context();
     let request = SpendRequest {
         from,
         max_fee: call.context.wallet.max_tx_fee(),
         ..SpendRequest::new(vec![(to, paid)], rate)
     };
-    call.wallet()?.with_synced(|open| {
-        let (key, first) = key_and_receipt(call, open, &request)?;
-        if let Some(first) = first {
-            return Ok(json!(SendFrom {
-                txid: first.txid,
-                fee: DecimalAmount(first.fee),
-                change: DecimalAmount(first.change),
-                earlier: Vec::new(),
-                shallow_origin: None,
-                repeated: Some(true),
-            }));
-        }
-        // Bitcoin Core's methods lack this check: their clients expect each call to pay, and most
-        // cannot pass an ID.
-        if key.is_none()
-            && let Some((txid, fate)) = fate::waiting_equal(&context, open, to, paid)
-        {
-            let message = format!(
-                "nothing was sent: the payment {txid} has the same recipient and amount, and is \
-                 {fate}. It can still arrive, so wait for it. If this is another order, give it a \
-                 new ID (`send --id`). `abandontransaction {txid}` also allows a repeat, but both \
-                 payments arrive if another node confirms the first"
-            );
-            return Err(RpcError::new(code::WALLET_ERROR, message));
-        }
-        spend::check_unlocked(open)?;
-        if let Some(from) = from.filter(|from| !open.wallet.owns(from)) {
-            let address = call.context.address(from);
-            let message = format!("{address} is not an address of this wallet");
-            return Err(RpcError::new(code::INVALID_ADDRESS_OR_KEY, message));
-        }
-        let prepared = spend::prepare(&context, open, request).map_err(|error| match error {
-            Error::Payment(PaymentError::NotEnoughFunds { .. }) => error.into(),
-            other => RpcError::of_spend(other, code::WALLET_ERROR),
-        })?;
-        let (store, coins) = (&*open.tx_store, prepared.coins.iter());
-        let highest = coins
-            .filter_map(|it| origin(&context, store, it.outpoint, it.coin))
-            .max();
-        // No fork replaces the genesis block.
-        let shallow_origin =
-            highest.filter(|it| *it > 0 && store.confirmations_at(*it) < SHALLOW_DEPTH);
-        let earlier = fate::repeated_by(&context, open, &prepared.tx);
-        let metadata = TxMetadata {
-            key,
-            ..TxMetadata::default()
-        };
-        let signed = spend::send(&context, open, prepared, metadata)?;
-        Ok(json!(SendFrom {
-            txid: signed.txid,
-            fee: DecimalAmount(signed.fee),
-            change: DecimalAmount(signed.change.unwrap_or(Amount::ZERO)),
-            earlier,
-            shallow_origin,
-            repeated: None,
-        }))
-    })
+    let order = Order {
+        id: payment_id(call)?,
+        ..Order::new(request, Checks::Send)
+    };
+    let receipt = pay_order(call, &order, |error| match error {
+        Error::Payment(PaymentError::NotEnoughFunds { .. }) => error.into(),
+        other => RpcError::of_spend(other, code::WALLET_ERROR),
+    })?;
+    Ok(json!(SendFrom {
+        txid: receipt.txid,
+        fee: DecimalAmount(receipt.fee),
+        change: DecimalAmount(receipt.change),
+        earlier: receipt.risks.earlier,
+        shallow_origin: receipt.risks.shallow_origin,
+        repeated: receipt.is_repeated.then_some(true),
+    }))
 }
 
 fn mergeoutputs(call: &Call<'_>) -> RpcResult {
@@ -272,27 +241,16 @@ fn pay(call: &Call<'_>, request: SpendRequest, reason: FeeReason) -> RpcResult {
         ..request
     };
     let text = |name| call.args.text(name).unwrap_or_default().to_owned();
-    let context = call.wallet_context();
-    let (txid, fee, change) = call.wallet()?.with_synced(|open| {
-        let (key, first) = key_and_receipt(call, open, &request)?;
-        if let Some(first) = first {
-            return Ok((first.txid, first.fee, first.change));
-        }
-        spend::check_unlocked(open)?;
-        let prepared = spend::prepare(&context, open, request)
-            .map_err(|error| RpcError::of_spend(error, code::WALLET_INSUFFICIENT_FUNDS))?;
-        let metadata = TxMetadata {
-            comment: text("comment"),
-            to: text("comment_to"),
-            replaces: None,
-            key,
-        };
-        let signed = spend::send(&context, open, prepared, metadata)?;
-        Ok((
-            signed.txid,
-            signed.fee,
-            signed.change.unwrap_or(Amount::ZERO),
-        ))
+    let order = Order {
+        id: payment_id(call)?,
+        comment: text("comment"),
+        to: text("comment_to"),
+        ..Order::new(request, Checks::BitcoinCore)
+    };
+    let Receipt {
+        txid, fee, change, ..
+    } = pay_order(call, &order, |error| {
+        RpcError::of_spend(error, code::WALLET_INSUFFICIENT_FUNDS)
     })?;
     if !call.args.boolean(VERBOSE.name).unwrap_or(false) {
         return Ok(json!(txid));

@@ -53,6 +53,8 @@ pub(super) struct Confirmed {
     /// UTXOs by origin, position and output index. Rewards are in that order in `by_age` instead.
     by_origin: Table<b'G', 16, CoinRow>,
     addresses: Table<b'S', 20, AddressRow>,
+    /// By lock time and position, the transactions with debits that may have a payment's tag.
+    tagged: Table<b'I', 12, ()>,
     /// By position, transactions that the wallet's history lacks. A rescan can find millions.
     unsaved: Table<b'N', 8, ()>,
     pub(super) counters: Counters,
@@ -70,7 +72,7 @@ pub(super) struct Counters {
 }
 
 impl Confirmed {
-    pub(super) fn tables(&mut self) -> [&mut dyn AnyTable; 13] {
+    pub(super) fn tables(&mut self) -> [&mut dyn AnyTable; 14] {
         [
             &mut self.transactions.rewards,
             &mut self.transactions.payments,
@@ -84,6 +86,7 @@ impl Confirmed {
             &mut self.by_address.bits,
             &mut self.by_origin,
             &mut self.addresses,
+            &mut self.tagged,
             &mut self.unsaved,
         ]
     }
@@ -95,6 +98,9 @@ impl Confirmed {
         self.transactions.insert(row);
         if needs_location_row(tx, location) {
             self.locations.insert(tx.txid.to_bytes(), location);
+        }
+        if let Some(key) = tagged_key(tx, location) {
+            self.tagged.insert(key, ());
         }
         self.counters.last = self.counters.last.max(location.position());
         for (point, _) in &tx.debits {
@@ -123,6 +129,9 @@ impl Confirmed {
         self.transactions.remove(location.position());
         if needs_location_row(&tx, location) {
             self.locations.remove(tx.txid.to_bytes());
+        }
+        if let Some(key) = tagged_key(&tx, location) {
+            self.tagged.remove(key);
         }
         for (point, output) in outputs_of(&tx, location, self.origin_of(&tx, location)) {
             self.outputs.remove(output_key(&point));
@@ -311,6 +320,16 @@ impl Confirmed {
         rows.map(|(_, row)| row.transaction())
     }
 
+    /// Returns the transactions with debits that have the lock time of a payment's tag.
+    pub(super) fn tagged(&self, lock_time: u32) -> impl Iterator<Item = WalletTx> {
+        let prefix = lock_time.to_be_bytes();
+        let keys = key(&[&prefix], 0)..=key(&[&prefix], 0xff);
+        self.tagged
+            .range(keys, Order::Ascending)
+            .filter_map(|([_, _, _, _, position @ ..], _)| self.transactions.get(&position))
+            .map(|row| row.transaction())
+    }
+
     pub(super) fn reward_at(&self, height: u32) -> Option<Txid> {
         Some(self.transactions.rewards.get(&position(height, 0))?.txid.0)
     }
@@ -459,6 +478,11 @@ impl Confirmed {
 
 fn needs_location_row(tx: &WalletTx, location: Location) -> bool {
     location.index > 0 || tx.credits.first().is_none_or(|credit| credit.vout > 0)
+}
+
+fn tagged_key(tx: &WalletTx, location: Location) -> Option<[u8; 12]> {
+    let lock_time = tx.tagged_lock_time().filter(|_| !tx.debits.is_empty())?;
+    Some(key(&[&lock_time.to_be_bytes(), &location.position()], 0))
 }
 
 /// Returns a transaction's credits as unspent outputs.

@@ -125,6 +125,7 @@ pub(super) struct TxRow {
     debits: Box<[CoinRow]>,
     payees: Box<[PayeeRow]>,
     fee: Option<Amount>,
+    lock_time: u32,
 }
 
 impl TxRow {
@@ -164,6 +165,7 @@ impl TxRow {
                 .collect(),
             payees: rows(&tx.payees),
             fee: tx.fee,
+            lock_time: tx.lock_time,
         }
     }
 
@@ -195,6 +197,7 @@ impl TxRow {
             debits: self.debits.iter().map(CoinRow::parts).collect(),
             payees: self.payees.iter().map(payee).collect(),
             fee: self.fee,
+            lock_time: self.lock_time,
         }
     }
 }

@@ -61,6 +61,7 @@ fn next(list: &[WalletTx], [spends, pays, bits]: [u8; 3]) -> WalletTx {
         debits: debits.map(|(_, debit)| debit).collect(),
         payees: outputs(false).collect(),
         fee: has(bits, 7).then_some(output(0).value),
+        lock_time: if has(bits, 6) { 500_000_000 } else { 0 },
     }
 }
 
@@ -164,7 +165,7 @@ fn origin(list: &[WalletTx], txid: Txid) -> u32 {
 }
 
 /// The number of transactions, and of the rows in each table. `compare` checks their content.
-fn rows_of(tables: &Confirmed) -> (usize, [usize; 13]) {
+fn rows_of(tables: &Confirmed) -> (usize, [usize; 14]) {
     (tables.len(), tables.clone().tables().map(|it| it.changes()))
 }
 

@@ -1,0 +1,153 @@
+//! Whether the node has what its network knows. Until then, it may lack the payment of an ID, and
+//! the wallet's coins may be spent.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::context::{Progress, WalletContext};
+use super::error::Error;
+
+/// The longest wait. It covers the search for peers after a start, and a download request that
+/// stalls. A longer one would outlast the timeouts of RPC clients.
+const TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How far the node is from its network.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lag {
+    None,
+    /// The node looks for its peers, fetches the last few blocks, or fills its mempool.
+    Brief,
+    /// The node is behind by more than a call should wait for.
+    Long,
+}
+
+impl Lag {
+    /// Measures the lag. The result holds for the wallets that are synced afterwards.
+    pub(crate) fn of(context: &WalletContext) -> Self {
+        Self::at(context, context.peers.progress())
+    }
+
+    fn at(context: &WalletContext, progress: Progress) -> Self {
+        if progress.is_behind {
+            return Self::Long;
+        }
+        let mempool = context.mempool.info_blocking();
+        let is_loading = mempool.is_some_and(|info| !info.is_loaded);
+        if progress.is_connecting || progress.height < progress.target || is_loading {
+            Self::Brief
+        } else {
+            Self::None
+        }
+    }
+}
+
+/// Waits until the node has no lag. Blocking.
+///
+/// # Errors
+/// [`Error::CatchingUp`] if the lag is long, or outlasts the timeout.
+pub(crate) fn wait(context: &WalletContext) -> Result<(), Error> {
+    wait_until(context, Instant::now() + TIMEOUT)
+}
+
+fn wait_until(context: &WalletContext, deadline: Instant) -> Result<(), Error> {
+    let mut goal = u32::MAX;
+    loop {
+        let mut progress = context.peers.progress();
+        // On a busy chain, a block is always on its way, so the goal must not rise with the tip.
+        if !progress.is_connecting {
+            goal = goal.min(progress.target);
+            progress.target = goal;
+        }
+        match Lag::at(context, progress) {
+            Lag::None => return Ok(()),
+            Lag::Brief if Instant::now() < deadline => {}
+            Lag::Brief | Lag::Long => return Err(Error::CatchingUp),
+        }
+        context.check_shutdown()?;
+        sleep(POLL_INTERVAL);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use super::*;
+    use crate::rpc::tests::Node;
+    use crate::wallet_service::Peers;
+
+    const SYNCED: Progress = Progress {
+        is_behind: false,
+        is_connecting: false,
+        height: 10,
+        target: 10,
+    };
+
+    /// A network whose progress depends on how often it has been queried.
+    struct Scripted {
+        progress: fn(u32) -> Progress,
+        queries: AtomicU32,
+    }
+
+    impl Peers for Scripted {
+        fn progress(&self) -> Progress {
+            (self.progress)(self.queries.fetch_add(1, Ordering::Relaxed))
+        }
+
+        fn is_chain_partial(&self) -> bool {
+            false
+        }
+
+        fn is_cut_off(&self) -> bool {
+            false
+        }
+    }
+
+    fn scripted(node: &Node, progress: fn(u32) -> Progress) -> WalletContext {
+        let queries = AtomicU32::new(0);
+        WalletContext {
+            peers: Arc::new(Scripted { progress, queries }),
+            ..node.context.wallet_context()
+        }
+    }
+
+    #[test]
+    fn wait_ends_although_a_block_is_always_on_its_way() {
+        let node = Node::new();
+        let context = scripted(&node, |queries| Progress {
+            height: queries,
+            target: queries + 3,
+            ..SYNCED
+        });
+        assert_eq!(Lag::of(&context), Lag::Brief);
+        wait(&context).unwrap();
+        // The first query of the wait saw the target 4.
+        assert_eq!(context.peers.progress().height, 5);
+    }
+
+    #[test]
+    fn download_that_follows_the_search_for_peers_ends_the_wait_with_an_error() {
+        let node = Node::new();
+        let context = scripted(&node, |queries| Progress {
+            is_connecting: queries < 3,
+            is_behind: queries >= 3,
+            ..SYNCED
+        });
+        assert!(matches!(wait(&context), Err(Error::CatchingUp)));
+    }
+
+    #[test]
+    fn search_for_peers_that_never_ends_fails_at_the_deadline() {
+        let node = Node::new();
+        let context = scripted(&node, |_| Progress {
+            is_connecting: true,
+            ..SYNCED
+        });
+        let deadline = Instant::now() + 2 * POLL_INTERVAL;
+        let waited = wait_until(&context, deadline);
+        assert!(matches!(waited, Err(Error::CatchingUp)));
+        assert!(Instant::now() >= deadline);
+    }
+}

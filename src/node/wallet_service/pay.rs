@@ -1,0 +1,146 @@
+//! Pays an order. `send`, the faucet, `sendtoaddress` and `sendmany` all come through here.
+
+use quarry_core::primitives::{Amount, PubkeyHash, Txid};
+
+use super::candidates::origin;
+use super::catch_up::Lag;
+use super::context::WalletContext;
+use super::error::Error;
+use super::fate::{self, SHALLOW_DEPTH};
+use super::idempotency::KeyedRequest;
+use super::open::OpenWallet;
+use super::spend::{self, SpendRequest, TxMetadata};
+use crate::wallet::PreparedTransaction;
+
+/// What to pay, and what to record with the payment.
+pub(crate) struct Order {
+    pub(crate) request: SpendRequest,
+    /// The idempotency key, which must be [valid](super::idempotency::check_payment_id).
+    pub(crate) id: Option<String>,
+    pub(crate) comment: String,
+    /// The user's name for the recipient (`comment_to`).
+    pub(crate) to: String,
+    pub(crate) checks: Checks,
+}
+
+impl Order {
+    pub(crate) const fn new(request: SpendRequest, checks: Checks) -> Self {
+        Self {
+            request,
+            id: None,
+            comment: String::new(),
+            to: String::new(),
+            checks,
+        }
+    }
+}
+
+/// Whose rules apply to an order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Checks {
+    /// Without an ID, an order that repeats a waiting payment fails. The receipt has its [`Risks`].
+    Send,
+    /// The clients of Bitcoin Core's methods expect each call to pay, and most cannot pass an ID.
+    BitcoinCore,
+}
+
+/// The payment of an order.
+pub(crate) struct Receipt {
+    pub(crate) txid: Txid,
+    pub(crate) fee: Amount,
+    pub(crate) change: Amount,
+    /// Whether the order's ID had this payment already.
+    pub(crate) is_repeated: bool,
+    pub(crate) risks: Risks,
+}
+
+/// What the sender of a new payment should know.
+#[derive(Default)]
+pub(crate) struct Risks {
+    /// The equal payments that may arrive as well.
+    pub(crate) earlier: Vec<Txid>,
+    /// The height of a recent block whose loss would erase the payment.
+    pub(crate) shallow_origin: Option<u32>,
+}
+
+/// Pays an order, unless its ID has a payment. `lag` must be measured before the wallet is synced.
+///
+/// # Errors
+/// [`Error::CatchingUp`] if the node lags, and what it lacks could decide about the order's ID.
+pub(crate) fn pay(
+    context: &WalletContext,
+    open: &mut OpenWallet<'_>,
+    order: &Order,
+    lag: Lag,
+) -> Result<Receipt, Error> {
+    let mut request = order.request.clone();
+    let key = order.id.clone().map(|id| KeyedRequest::new(id, &request));
+    if let Some(key) = &key {
+        if let Some(first) = key.first_receipt(context, open, lag)? {
+            return Ok(Receipt {
+                txid: first.txid,
+                fee: first.fee,
+                change: first.change,
+                is_repeated: true,
+                risks: Risks::default(),
+            });
+        }
+    } else if order.checks == Checks::Send {
+        check_not_waiting(context, open, &request.recipients)?;
+    }
+    spend::check_unlocked(open)?;
+    if let Some(from) = request.from.filter(|from| !open.wallet.owns(from)) {
+        return Err(Error::ForeignAddress(context.address(from)));
+    }
+    if let Some(key) = &key {
+        request.tag = Some(key.new_tag(open)?);
+    }
+    let prepared = spend::prepare(context, open, request)?;
+    let risks = match order.checks {
+        Checks::Send => risks(context, open, &prepared),
+        Checks::BitcoinCore => Risks::default(),
+    };
+    let metadata = TxMetadata {
+        comment: order.comment.clone(),
+        to: order.to.clone(),
+        replaces: None,
+        key,
+    };
+    let signed = spend::send(context, open, prepared, metadata)?;
+    Ok(Receipt {
+        txid: signed.txid,
+        fee: signed.fee,
+        change: signed.change.unwrap_or(Amount::ZERO),
+        is_repeated: false,
+        risks,
+    })
+}
+
+fn check_not_waiting(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    recipients: &[(PubkeyHash, Amount)],
+) -> Result<(), Error> {
+    for (recipient, amount) in recipients {
+        if let Some((txid, fate)) = fate::waiting_equal(context, open, *recipient, *amount) {
+            let state = fate.to_string();
+            return Err(Error::RepeatsWaiting { txid, state });
+        }
+    }
+    Ok(())
+}
+
+fn risks(context: &WalletContext, open: &OpenWallet<'_>, prepared: &PreparedTransaction) -> Risks {
+    let store = &*open.tx_store;
+    let highest_origin = prepared
+        .coins
+        .iter()
+        .filter_map(|spent| origin(context, store, spent.outpoint, spent.coin))
+        .max();
+    // No fork replaces the genesis block.
+    let is_shallow = |height: &u32| *height > 0 && store.confirmations_at(*height) < SHALLOW_DEPTH;
+    Risks {
+        earlier: fate::repeated_by(context, open, &prepared.tx),
+        shallow_origin: highest_origin.filter(is_shallow),
+    }
+}

@@ -1,0 +1,106 @@
+//! Finds the payment of an ID that the journal lacks, by its tag. Another copy of the wallet has made
+//! such a payment, or this copy has, after the backup from which it was restored.
+
+use itertools::Itertools;
+use quarry_core::primitives::{Amount, PubkeyHash, Txid};
+
+use super::context::WalletContext;
+use super::error::Error;
+use super::fate::id_of;
+use super::open::{OpenWallet, wallet_transaction};
+use crate::wallet::{Payee, PaymentTag, TagMatch, TxStatus, WalletTx};
+
+/// A transaction that has the tag of an ID.
+pub(super) enum Tagged {
+    /// It pays what the order asks for.
+    Equal {
+        txid: Txid,
+        fee: Amount,
+        change: Amount,
+    },
+    /// It has other recipients or amounts.
+    Different(Txid),
+}
+
+/// Returns the wallet's payment with `tag`. Of several versions, it prefers the one that the node has.
+pub(super) fn find(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    tag: PaymentTag,
+    recipients: &[(PubkeyHash, Amount)],
+) -> Result<Option<Tagged>, Error> {
+    // Anyone can copy a tag, so only a transaction that spends the wallet's coins counts.
+    let candidates = open
+        .tx_store
+        .outgoing_with_lock_time(tag.lock_time())
+        .sorted_by_key(|candidate| rank(candidate.place));
+    let mut different = None;
+    for candidate in candidates {
+        // Its block has just been disconnected, and the next sync has the transaction.
+        let tx = wallet_transaction(context, open, &candidate.txid)?.ok_or(Error::CatchingUp)?;
+        let outputs = Outputs::assign(&candidate, recipients);
+        let has_id = match tag.compare(&tx) {
+            TagMatch::Full => true,
+            TagMatch::LockTime => outputs.is_some() && id_of(context, open, &candidate).is_none(),
+            TagMatch::None => false,
+        };
+        if !has_id {
+            continue;
+        }
+        let fee = candidate.fee.unwrap_or(Amount::ZERO);
+        match outputs {
+            // The recipients may have paid the fee.
+            Some(outputs) if outputs.shortfall.is_some_and(|shortfall| shortfall <= fee) => {
+                return Ok(Some(Tagged::Equal {
+                    txid: candidate.txid,
+                    fee,
+                    change: outputs.change,
+                }));
+            }
+            Some(_) | None => different = different.or(Some(candidate.txid)),
+        }
+    }
+    Ok(different.map(Tagged::Different))
+}
+
+/// Orders the versions of a payment, from the one that has arrived to those that have failed.
+const fn rank(status: TxStatus) -> u8 {
+    match status {
+        TxStatus::Block { .. } => 0,
+        TxStatus::Mempool => 1,
+        TxStatus::Sent => 2,
+        TxStatus::Abandoned | TxStatus::Conflicted { .. } => 3,
+    }
+}
+
+/// The outputs of a transaction, compared with an order that has the same recipients.
+struct Outputs {
+    /// How much less than their amounts the recipients get in total. `None` if one of them gets more.
+    shortfall: Option<Amount>,
+    change: Amount,
+}
+
+impl Outputs {
+    /// Gives each recipient its output. Returns `None` unless at most the change remains.
+    fn assign(tx: &WalletTx, recipients: &[(PubkeyHash, Amount)]) -> Option<Self> {
+        let mut remaining: Vec<&Payee> = tx.payees.iter().chain(&tx.credits).collect();
+        let mut shortfall = Some(Amount::ZERO);
+        for (recipient, amount) in recipients {
+            // A recipient within the wallet may get the change too.
+            let index = remaining
+                .iter()
+                .positions(|output| output.hash == *recipient)
+                .min_by_key(|index| remaining[*index].value.units().abs_diff(amount.units()))?;
+            let missing = amount.checked_sub(remaining.swap_remove(index).value);
+            shortfall = shortfall
+                .zip(missing)
+                .and_then(|(total, missing)| total.checked_add(missing));
+        }
+        let change = match remaining[..] {
+            [] => Amount::ZERO,
+            [output] if tx.credits.contains(output) => output.value,
+            _ => return None,
+        };
+        Some(Self { shortfall, change })
+    }
+}
