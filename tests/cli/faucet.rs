@@ -2,6 +2,7 @@
 
 use std::thread;
 
+use serde_json::json;
 use test_support::cli::{DataDir, Node};
 
 use super::development::RECIPIENT;
@@ -79,4 +80,70 @@ fn form_leads_to_its_payment_and_only_the_explorer_may_submit_it() {
     let pending = datadir.json(&["rpc", "getrawmempool"]);
     assert_eq!((status, pending.as_array().unwrap().len()), (200, 1));
     assert!(page.contains(pending[0].as_str().unwrap()) && page.contains(&to));
+}
+
+#[test]
+fn faucet_pays_from_the_selected_wallet_which_the_banner_names_and_need_not_be_loaded() {
+    let (datadir, to) = (DataDir::new(), address());
+    datadir.run(&["mine", "2"]).ok();
+    datadir.run(&["--wallet", "tap", "create-wallet"]).ok();
+    datadir.run(&["--wallet", "tap", "mine", "1"]).ok();
+    let balance = |name| datadir.json(&["--wallet", name, "get-balance"])["balance"].as_f64();
+    let node = datadir.up(&["--wallet", "tap", "--no-mine", "--faucet", "10"]);
+    assert_eq!(node.summary["faucet"]["wallet"], "tap");
+    for _ in 0..2 {
+        datadir.run(&["faucet", &to, "10"]).ok();
+    }
+    assert_eq!(datadir.json(&["rpc", "listwallets"]), json!([""]));
+    datadir.run(&["mine", "1", "--address", &to]).ok();
+    assert_eq!([balance(""), balance("tap")], [Some(100.0), Some(30.0)]);
+}
+
+#[test]
+fn faucet_pays_from_an_unloaded_wallet_and_says_when_it_is_locked() {
+    let (datadir, to) = (DataDir::new(), address());
+    datadir.run(&["mine", "2"]).ok();
+    let _node = datadir.up(&["--no-mine", "--faucet", "10"]);
+    datadir.run(&["rpc", "unloadwallet", ""]).ok();
+    datadir.run(&["faucet", &to]).ok();
+    datadir.run(&["rpc", "loadwallet", ""]).ok();
+    datadir.run(&["rpc", "encryptwallet", "secret"]).ok();
+    datadir
+        .run(&["faucet", &to])
+        .fails(1, &["503", "is locked"]);
+    datadir
+        .run(&["rpc", "walletpassphrase", "secret", "60"])
+        .ok();
+    datadir.run(&["faucet", &to]).ok();
+}
+
+#[test]
+fn only_a_page_whose_origin_is_named_may_use_the_faucet() {
+    let (datadir, to) = (DataDir::new(), address());
+    datadir.run(&["mine", "2"]).ok();
+    let flags = "--no-mine --faucet 2 --esplora-broadcast all --esplora-cors * --esplora-cors http://shop.example";
+    let node = datadir.up(&flags.split(' ').collect::<Vec<_>>());
+    let status = |origin: &str| {
+        let request = ureq::post(format!("{}api/faucet", explorer(&node))).header("Origin", origin);
+        let request = request.config().proxy(None).http_status_as_error(false);
+        let body = json!({ "address": to }).to_string();
+        request.build().send(body).unwrap().status().as_u16()
+    };
+    assert_eq!(status("http://other.example"), 403);
+    assert_eq!(status("http://shop.example"), 200);
+}
+
+#[test]
+fn faucet_does_not_pay_while_its_node_is_behind() {
+    let (datadir, to) = (DataDir::new(), address());
+    datadir.run(&["mine", "2"]).ok();
+    let _node = datadir.up(&[
+        "--no-mine",
+        "--faucet",
+        "2",
+        "--minimum-chain-work",
+        "ffffffffffff",
+    ]);
+    datadir.run(&["faucet", &to]).fails(1, &["503", "syncing"]);
+    assert_eq!(datadir.json(&["rpc", "getrawmempool"]), json!([]));
 }

@@ -77,6 +77,12 @@ pub(super) fn cross_origin(allowed: &[CorsOrigin], request: &Request) -> Option<
     })
 }
 
+/// Whether a request comes from a page whose origin is allowed only by `*`.
+pub(super) fn is_from_unnamed_origin(request: &Request) -> bool {
+    let grant = request.extensions().get::<Grant>();
+    grant.is_some_and(|grant| !grant.is_named)
+}
+
 /// The clients that may broadcast transactions and use the faucet of regtest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum BroadcastPolicy {
@@ -106,13 +112,12 @@ impl BroadcastPolicy {
     /// Fails with 403 unless the sender of `request` may broadcast.
     pub(super) fn check(self, request: &Request) -> Result<(), RequestError> {
         let is_local = http::is_local(request);
-        let grant = request.extensions().get::<Grant>();
         let message = match self {
             Self::None => "Broadcasting is disabled by --esplora-broadcast none.",
             Self::Loopback if !is_local => {
                 "Only loopback clients may broadcast; start the node with --esplora-broadcast all to allow others."
             }
-            Self::Loopback if grant.is_some_and(|grant| !grant.is_named) => {
+            Self::Loopback if is_from_unnamed_origin(request) => {
                 "This page may only read; name its origin with --esplora-cors to let it broadcast."
             }
             Self::Loopback | Self::All => return Ok(()),

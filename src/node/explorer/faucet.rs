@@ -4,13 +4,14 @@
 use std::sync::Arc;
 
 use axum::extract::Request;
+use axum::http::StatusCode;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::input;
 
 use super::error::RequestError;
-use super::regtest;
 use super::site::Site;
 use super::wallet_faucet::{Client, Faucet};
+use super::{access, regtest};
 use crate::http;
 use crate::miner::Dating;
 
@@ -31,9 +32,15 @@ pub(super) fn configured(site: &Site) -> Result<&Arc<Faucet>, RequestError> {
 
 /// Fails unless the node has a faucet for the sender of `request`.
 pub(super) fn admit(site: &Site, request: &Request) -> Result<Client, RequestError> {
-    match regtest::tools(site) {
-        Some(_) => site.config.broadcast.check(request)?,
-        None => drop(configured(site)?),
+    if regtest::tools(site).is_some() {
+        site.config.broadcast.check(request)?;
+    } else {
+        configured(site)?;
+        // Unlike a broadcast, this gives coins away, so `--esplora-broadcast all` does not allow it.
+        if access::is_from_unnamed_origin(request) {
+            let message = "This page may not use the faucet; name its origin with --esplora-cors to allow that.";
+            return Err(RequestError::new(StatusCode::FORBIDDEN, message));
+        }
     }
     Ok(Client(http::client_ip(request)))
 }
@@ -59,6 +66,6 @@ pub(super) async fn pay(
         return site.blocking(mine).await;
     }
     let faucet = Arc::clone(configured(site)?);
-    let txid = faucet.pay(client, address, amount).await?;
+    let txid = faucet.pay(client, address.pubkey_hash(), amount).await?;
     Ok(Paid { txid, block: None })
 }

@@ -1,4 +1,4 @@
-//! The faucet of `--faucet`, which pays from the node's default wallet, within limits.
+//! The faucet of `--faucet`, which pays from the selected wallet, within limits.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -6,13 +6,12 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
-use quarry_core::keys::Address;
-use quarry_core::primitives::{Amount, Txid};
-use quarry_core::util::log;
+use quarry_core::primitives::{Amount, PubkeyHash, Txid};
 use quarry_core::util::sync::lock;
+use quarry_core::util::{LogLimiter, log, millis};
 
 use super::error::RequestError;
-use crate::http::{Permit, PermitPool};
+use crate::http::PermitPool;
 
 /// Payments that one client gets per [`WINDOW`]. With more, a script in a loop would drain the
 /// rewards. With fewer, the tests of one service, or a team behind one proxy, would run out.
@@ -20,21 +19,27 @@ pub(super) const PAYMENTS_PER_CLIENT: usize = 60;
 const WINDOW: Duration = Duration::from_secs(3600);
 /// Time that a request waits for the payments before it.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Failures that are logged per hour. They do not count as payments, so a client can repeat them freely.
+const LOGGED_FAILURES: u32 = 10;
 
 /// Why the wallet has not paid.
 pub(crate) enum Unpaid {
     /// It does not exist, or has too few spendable coins.
     Empty,
+    /// It needs its passphrase.
+    Locked,
     /// The node is catching up with its network.
     Behind,
     /// Its coins are at the end of chains of unconfirmed payments.
     Unconfirmed,
+    /// This payment has the same recipient and amount, and can still arrive.
+    Waiting(Txid),
     /// Any other reason, whose text is not for other machines.
     Failed(String),
 }
 
-/// Sends a payment from the wallet. It blocks, and runs under the given permit.
-pub(crate) type Wallet = dyn Fn(&Permit, Address, Amount) -> Result<Txid, Unpaid> + Send + Sync;
+/// Sends a payment from the wallet. Blocking.
+pub(crate) type Wallet = dyn Fn(PubkeyHash, Amount) -> Result<Txid, Unpaid> + Send + Sync;
 
 /// The state of `--faucet`.
 pub(crate) struct Faucet {
@@ -42,6 +47,9 @@ pub(crate) struct Faucet {
     pub(super) cap: Amount,
     wallet: Box<Wallet>,
     recent: Mutex<Recent>,
+    log_limiter: Mutex<LogLimiter>,
+    /// The origin of the limiter's time.
+    started: Instant,
     /// Payments have a pool of their own, so that they cannot hold up the pages.
     permits: PermitPool,
 }
@@ -73,6 +81,8 @@ impl Faucet {
             cap,
             wallet,
             recent: Mutex::default(),
+            log_limiter: Mutex::new(LogLimiter::new("the faucet", LOGGED_FAILURES)),
+            started: Instant::now(),
             permits: PermitPool::new(1, QUEUE_TIMEOUT),
         }
     }
@@ -80,27 +90,25 @@ impl Faucet {
     pub(super) async fn pay(
         self: Arc<Self>,
         client: Client,
-        address: Address,
+        recipient: PubkeyHash,
         amount: Amount,
     ) -> Result<Txid, RequestError> {
         let permit = self.permits.acquire().await;
         let permit = permit.ok_or_else(|| RequestError::unavailable("The faucet is busy"))?;
-        let paid = permit.run_lending(move |permit| self.send(permit, client, address, amount));
+        let paid = permit.run(move || self.send(client, recipient, amount));
         paid.await.map_err(|error| RequestError::internal(&error))?
     }
 
     fn send(
         &self,
-        permit: &Permit,
         client: Client,
-        address: Address,
+        recipient: PubkeyHash,
         amount: Amount,
     ) -> Result<Txid, RequestError> {
         if amount > self.cap {
             let message = format!("This faucet pays at most {} per request.", self.cap);
             return Err(RequestError::bad_request(message));
         }
-        // The payment counts already, because the wallet may lend its permit while it waits.
         let now = Instant::now();
         lock(&self.recent).add(now, client).map_err(|wait| {
             let message = format!(
@@ -109,31 +117,62 @@ impl Faucet {
             );
             RequestError::new(StatusCode::TOO_MANY_REQUESTS, message)
         })?;
-        (self.wallet)(permit, address, amount).map_err(|unpaid| {
-            lock(&self.recent).0.retain(|it| *it != (now, client));
-            let message = match unpaid {
-                Unpaid::Behind => return RequestError::unavailable("The faucet's node is syncing"),
-                Unpaid::Unconfirmed => {
-                    "The faucet has too many unconfirmed payments; try again after the next block."
-                        .to_owned()
-                }
-                Unpaid::Empty => format!(
-                    "The faucet is empty: it cannot pay {amount} now. It fills when its node's \
-                     default wallet gets a block reward or a payment."
-                ),
-                Unpaid::Failed(error) => {
-                    log::warn!(%error, "the faucet cannot pay");
-                    "The faucet's wallet cannot pay; the node's log has the reason.".to_owned()
-                }
-            };
-            RequestError::new(StatusCode::SERVICE_UNAVAILABLE, message)
+        (self.wallet)(recipient, amount).map_err(|unpaid| {
+            // Only payments count.
+            lock(&self.recent).0.retain(|entry| *entry != (now, client));
+            self.explain(unpaid, amount)
         })
+    }
+
+    fn explain(&self, unpaid: Unpaid, amount: Amount) -> RequestError {
+        let message = match unpaid {
+            Unpaid::Behind => return RequestError::unavailable("The faucet's node is syncing"),
+            Unpaid::Unconfirmed => {
+                "The faucet has too many unconfirmed payments; try again after the next block."
+                    .to_owned()
+            }
+            Unpaid::Empty => format!(
+                "The faucet is empty: it cannot pay {amount} now. It fills when its wallet gets a \
+                 block reward or a payment."
+            ),
+            Unpaid::Locked => {
+                "The faucet's wallet is locked; its operator must unlock it.".to_owned()
+            }
+            Unpaid::Waiting(txid) => format!(
+                "The faucet's payment {txid} of this amount to this address can still arrive; wait \
+                 for it, or request another amount."
+            ),
+            Unpaid::Failed(error) => {
+                let now = millis(self.started.elapsed());
+                if lock(&self.log_limiter).allows(now) {
+                    log::warn!(%error, "the faucet cannot pay");
+                }
+                "The faucet's wallet cannot pay; the node's log has the reason.".to_owned()
+            }
+        };
+        RequestError::new(StatusCode::SERVICE_UNAVAILABLE, message)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failures_use_up_the_quota_of_the_log_and_not_that_of_the_client() {
+        let faucet = Faucet::new(
+            Amount::MAX,
+            Box::new(|_, _| Err(Unpaid::Failed("disk".into()))),
+        );
+        for _ in 0..=PAYMENTS_PER_CLIENT {
+            let error = faucet
+                .send(Client(None), PubkeyHash::ZERO, Amount::MAX)
+                .unwrap_err();
+            assert_eq!(error.status, StatusCode::SERVICE_UNAVAILABLE);
+            assert!(!error.message.contains("disk"));
+        }
+        assert!(!lock(&faucet.log_limiter).allows(0));
+    }
 
     #[test]
     fn client_waits_until_its_oldest_payment_is_an_hour_old() {

@@ -1,33 +1,58 @@
-//! Connects the explorer's faucet to the default wallet.
+//! Connects the explorer's faucet to the selected wallet.
 
 use std::sync::Arc;
 
-use quarry_core::keys::Address;
-use quarry_core::primitives::Amount;
-use serde_json::json;
-use tokio::runtime::Handle;
+use quarry_core::primitives::{Amount, PubkeyHash, Txid};
 
+use super::config::Config;
 use crate::explorer::{Faucet, Unpaid};
-use crate::http::Permit;
-use crate::rpc::{self, RpcContext, code};
+use crate::rpc::RpcContext;
+use crate::wallet::{PaymentError, WalletError};
+use crate::wallet_service::catch_up::{self, Lag};
+use crate::wallet_service::pay::{Checks, Order, pay};
+use crate::wallet_service::spend::SpendRequest;
+use crate::wallet_service::{Error, LoadedWallet, WalletContext, WalletService};
 
-/// Returns a faucet that pays up to `cap` with `sendtoaddress`, so every rule of a payment applies.
-pub(super) fn start(context: Arc<RpcContext>, cap: Amount) -> Faucet {
-    let pay = move |permit: &Permit, address: Address, amount: Amount| {
-        let params = json!([address.to_string(), amount.to_decimal_string8()]);
-        let runtime = Handle::current();
-        let call = |method, params| rpc::call(&context, &runtime, permit, "", method, params);
-        let has_coins = || {
-            let balance = call("getbalance", json!([])).ok();
-            balance.and_then(|it| it.to_string().parse().ok()) > Some(amount)
-        };
-        let txid = call("sendtoaddress", params).map_err(|error| match error.code {
-            code::WALLET_INSUFFICIENT_FUNDS if has_coins() => Unpaid::Unconfirmed,
-            code::WALLET_INSUFFICIENT_FUNDS | code::WALLET_NOT_FOUND => Unpaid::Empty,
-            code::CLIENT_NOT_CONNECTED | code::CLIENT_IN_INITIAL_DOWNLOAD => Unpaid::Behind,
-            _ => Unpaid::Failed(error.to_string()),
-        })?;
-        serde_json::from_value(txid).map_err(|error| Unpaid::Failed(error.to_string()))
+/// Returns the faucet of `--faucet`, if the node has one.
+pub(super) fn start(config: &Config, services: Arc<RpcContext>) -> Option<Arc<Faucet>> {
+    let cap = config.faucet?;
+    let name = config.faucet_wallet.clone();
+    let wallet = move |recipient, amount| {
+        let context = services.wallet_context();
+        send(&context, &services.wallet, &name, recipient, amount).map_err(unpaid)
     };
-    Faucet::new(cap, Box::new(pay))
+    Some(Arc::new(Faucet::new(cap, Box::new(wallet))))
+}
+
+/// Pays as `send` does. It does not load the wallet, which would change the wallet that RPC calls reach.
+fn send(
+    context: &WalletContext,
+    wallets: &WalletService,
+    name: &str,
+    recipient: PubkeyHash,
+    amount: Amount,
+) -> Result<Txid, Error> {
+    catch_up::wait(context)?;
+    let request = SpendRequest {
+        max_fee: wallets.max_tx_fee(),
+        ..SpendRequest::new(vec![(recipient, amount)], context.minimum_fee_rate())
+    };
+    let order = Order::new(request, Checks::Send);
+    let pay_from = |wallet: &LoadedWallet| {
+        wallet.with_synced(context, |open| pay(context, open, &order, Lag::None))?
+    };
+    let receipt = wallets.with_any(Some(name), pay_from)??;
+    Ok(receipt.txid)
+}
+
+fn unpaid(error: Error) -> Unpaid {
+    match error {
+        Error::Payment(PaymentError::NotEnoughFunds { .. })
+        | Error::Wallet(WalletError::NotFound { .. }) => Unpaid::Empty,
+        Error::Wallet(WalletError::Locked) => Unpaid::Locked,
+        Error::MempoolChainLimit => Unpaid::Unconfirmed,
+        Error::CatchingUp => Unpaid::Behind,
+        Error::RepeatsWaiting { txid, .. } => Unpaid::Waiting(txid),
+        other => Unpaid::Failed(other.to_string()),
+    }
 }

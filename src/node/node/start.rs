@@ -434,7 +434,7 @@ impl Starting<'_> {
             miner: Some(view.miner.clone()),
             stratum: view.stratum.clone(),
             network: Some(view.network.clone()),
-            faucet: config.faucet.map(|cap| Arc::new(faucet::start(rpc, cap))),
+            faucet: faucet::start(config, rpc),
             started: self.started,
         };
         let settings = explorer::Config {

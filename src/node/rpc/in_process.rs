@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::{Builder, Runtime};
 
 use super::schema::arguments::Arguments;
 use super::schema::method::Call;
@@ -39,33 +39,20 @@ impl InProcess {
         method: &str,
         params: Value,
     ) -> Result<Value, RpcError> {
-        let runtime = self.runtime.handle();
-        call(&self.context, runtime, &self.permit, wallet, method, params)
-    }
-}
-
-/// Calls a method on the wallet `wallet`, from work that runs under `permit`. Blocking.
-pub(crate) fn call(
-    context: &Arc<RpcContext>,
-    runtime: &Handle,
-    permit: &Permit,
-    wallet: &str,
-    method: &str,
-    params: Value,
-) -> Result<Value, RpcError> {
-    let method = methods::find(method).ok_or_else(|| RpcError::internal(method))?;
-    let call = Call {
-        context,
-        args: &Arguments::bind(method.params, params, || method.help())?,
-        cancelled: &context.stop,
-        runtime,
-        wallet: Some(wallet),
-        permit,
-        raw_json: Cell::new(None),
-    };
-    let result = (method.run)(&call)?;
-    match call.raw_json.take() {
-        Some(text) => serde_json::from_str(&text).map_err(RpcError::internal),
-        None => Ok(result),
+        let method = methods::find(method).ok_or_else(|| RpcError::internal(method))?;
+        let call = Call {
+            context: &self.context,
+            args: &Arguments::bind(method.params, params, || method.help())?,
+            cancelled: &self.context.stop,
+            runtime: self.runtime.handle(),
+            wallet: Some(wallet),
+            permit: &self.permit,
+            raw_json: Cell::new(None),
+        };
+        let result = (method.run)(&call)?;
+        match call.raw_json.take() {
+            Some(text) => serde_json::from_str(&text).map_err(RpcError::internal),
+            None => Ok(result),
+        }
     }
 }

@@ -45,7 +45,7 @@ pub(crate) use server::long_polls::LongPolls;
 pub use server::users::RpcUser;
 pub(crate) use server::{RpcConfig, limits, router};
 
-pub(crate) use in_process::{InProcess, call};
+pub(crate) use in_process::InProcess;
 pub(crate) use restart::{ClockChange, Restart};
 #[cfg(test)]
 pub(crate) use server::MAX_BODY;

@@ -2,6 +2,7 @@
 
 use std::path::{self, PathBuf};
 
+use quarry_core::primitives::Amount;
 use quarry_node::network::Invitation;
 use quarry_node::node::{Config, Endpoints};
 use serde::Serialize;
@@ -26,6 +27,7 @@ pub(super) struct Summary {
     cookie: PathBuf,
     explorer: String,
     esplora: String,
+    faucet: Option<Faucet>,
     stratum: Option<String>,
     peer_addresses: Vec<String>,
     invitation: Option<String>,
@@ -60,6 +62,30 @@ pub(super) struct Summary {
     /// For a private network, the pre-shared key file that another node needs.
     #[serde(skip)]
     network_key: Option<PathBuf>,
+}
+
+/// The faucet of `--faucet`.
+#[derive(Debug, Serialize)]
+struct Faucet {
+    url: String,
+    /// The name of the wallet that pays, which is empty for the default wallet. It is `None` on regtest,
+    /// whose faucet has a key of its own.
+    wallet: Option<String>,
+    /// The most coins per request.
+    #[serde(skip)]
+    cap: Amount,
+}
+
+impl Faucet {
+    fn describe(&self) -> String {
+        let url = published::url(&self.url);
+        let wallet = match self.wallet.as_deref() {
+            None => return format!("{url} (from regtest's own key)"),
+            Some("") => "the default wallet".to_owned(),
+            Some(name) => format!("the wallet '{name}'"),
+        };
+        format!("{url} (up to {} per request, from {wallet})", self.cap)
+    }
 }
 
 impl Summary {
@@ -110,6 +136,11 @@ impl Summary {
             cookie: context.network().cookie_file(),
             explorer: format!("http://{explorer}/"),
             esplora: format!("http://{explorer}/api"),
+            faucet: config.faucet.map(|cap| Faucet {
+                url: format!("http://{explorer}/faucet"),
+                wallet: (!spec.is_regtest()).then(|| config.faucet_wallet.clone()),
+                cap,
+            }),
             stratum: endpoints.stratum.map(|at| at.to_string()),
             peer_addresses,
             stepped_over: stepped_over.collect(),
@@ -163,6 +194,7 @@ impl Summary {
             p2p = self.p2p,
             rpc = self.rpc,
             explorer = published::url(&self.explorer),
+            faucet = self.faucet.as_ref().map(Faucet::describe),
             stratum = self.stratum.as_deref().unwrap_or("off"),
             peer = self.peer_address().unwrap_or("unknown"),
             invitation = self.invitation,
@@ -209,7 +241,9 @@ impl Summary {
             .stratum
             .as_ref()
             .map(|at| ("Stratum", format!("stratum+tcp://{at}")));
-        let rows = rows.into_iter().chain(stratum);
+        let faucet = self.faucet.as_ref();
+        let faucet = faucet.map(|faucet| ("faucet", faucet.describe()));
+        let rows = rows.into_iter().chain(faucet).chain(stratum);
         let mut lines = vec![format!("Quarry {}", self.version), String::new()];
         lines.extend(rows.map(|(name, value)| format!("  {name:<12} {value}")));
         let notes = self.stepped_over.iter().chain(&self.notes);

@@ -238,6 +238,7 @@ pub(super) fn config(context: &Context) -> CliResult<Config> {
     Ok(Config {
         mine_to,
         stratum,
+        faucet_wallet: context.named_wallet().unwrap_or_default().to_owned(),
         installation: Installation {
             flags: context.command("")["quarry".len()..].trim_end().to_owned(),
             up_command: Some(join::up_command(

@@ -89,6 +89,8 @@ pub struct Config {
     pub esplora_broadcast: BroadcastPolicy,
     /// The largest payment of the faucet. `None` turns the faucet off.
     pub faucet: Option<Amount>,
+    /// The name of the wallet from which the faucet pays. The default wallet's name is empty.
+    pub faucet_wallet: String,
     /// The highest fee that a wallet transaction may pay.
     pub max_tx_fee: Amount,
     /// The number of test accounts to fund on regtest.
@@ -136,6 +138,7 @@ impl Config {
             esplora_cors: settings.esplora_cors.unwrap_or_default(),
             esplora_broadcast: settings.esplora_broadcast.unwrap_or_default(),
             faucet: settings.faucet.filter(|cap| *cap > Amount::ZERO),
+            faucet_wallet: String::new(),
             rpc_user: settings.rpc_user,
             rpc_password: settings.rpc_password,
             mining_address: settings.mining_address,

@@ -182,7 +182,7 @@ pub struct NodeSettings {
         value_parser = cleaned::<BroadcastPolicy>)]
     #[serde(deserialize_with = "values::some")]
     pub esplora_broadcast: Option<BroadcastPolicy>,
-    /// Give every client of the explorer up to this many coins per request, from the default
+    /// Give every client of the explorer up to this many coins per request, from the selected
     /// wallet [default: 0, which is off]
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_FAUCET", value_name = "COINS",
         value_parser = cleaned::<Amount>)]
