@@ -41,6 +41,8 @@ pub(crate) struct Context {
     /// The output mode: text or JSON.
     pub(crate) out: Output,
     pub(crate) passphrase: PassphraseSource,
+    /// Whether the passphrase file is a pipe or a terminal, so that reading it may wait for input.
+    pub(crate) is_passphrase_streamed: bool,
     /// The value of `--wallet`, if given. An empty name selects the default wallet.
     pub(crate) wallet: Option<String>,
     /// The file of the selected wallet.
@@ -51,6 +53,16 @@ impl Context {
     /// Loads the configuration file and the chain spec. `own` holds the command's own flags.
     pub(crate) fn new(global: &GlobalArgs, own: UpArgs) -> CliResult<Self> {
         let (selected, settings) = datadir_and_settings(global, own.settings)?;
+        Self::with_settings(global, selected, settings, own.ephemeral)
+    }
+
+    /// Like [`Self::new`], with `settings` that already include the configuration file.
+    pub(crate) fn with_settings(
+        global: &GlobalArgs,
+        selected: DataDir,
+        settings: NodeSettings,
+        is_ephemeral: bool,
+    ) -> CliResult<Self> {
         let spec = selected
             .chain(settings.chain.as_deref())
             .map_err(|error| match &error {
@@ -65,7 +77,7 @@ impl Context {
                     CliError::failure(error)
                 }
             })?;
-        let datadir = if own.ephemeral {
+        let datadir = if is_ephemeral {
             selected.ephemeral(&spec)
         } else {
             selected.in_use_for(&spec)
@@ -74,6 +86,8 @@ impl Context {
         let wallet = typed.map(|name| meant_name(datadir.path(), name).to_owned());
         let name = wallet.as_deref().unwrap_or_default();
         let wallet_file = wallet_file(datadir.path(), name).or_bad("--wallet")?;
+        let passphrase_file = global.passphrase_file.as_deref();
+        let is_stream = |file: &Path| file.exists() && !file.is_file() && !file.is_dir();
         Ok(Self {
             wallet,
             wallet_file,
@@ -84,6 +98,7 @@ impl Context {
             chosen: selection_flags(global),
             out: Output::new(global.json),
             passphrase: PassphraseSource::new(global.passphrase_file.clone())?,
+            is_passphrase_streamed: passphrase_file.is_some_and(is_stream),
         })
     }
 
@@ -284,28 +299,42 @@ pub(crate) fn datadir_and_settings(
     own: NodeSettings,
 ) -> CliResult<(DataDir, NodeSettings)> {
     let datadir = datadir_of(global)?;
+    let file = read_settings(global, &datadir)?;
+    Ok((datadir, merge_settings(global, own, file)))
+}
+
+/// Merges the global flags, the command's `own` flags and the configuration `file`.
+pub(crate) fn merge_settings(
+    global: &GlobalArgs,
+    own: NodeSettings,
+    file: NodeSettings,
+) -> NodeSettings {
     let flags = NodeSettings {
         chain: global.chain.clone(),
         log_level: global.log_level.clone(),
         log_format: global.log_format,
         ..own
     };
+    flags.or(file)
+}
+
+/// Reads the configuration file. Only the default file may be absent.
+pub(crate) fn read_settings(global: &GlobalArgs, datadir: &DataDir) -> CliResult<NodeSettings> {
     let read = |path: &Path| match NodeSettings::read(path) {
         Err(error) if global.skips_invalid_settings && path.is_file() => {
-            read_despite(&error.to_string(), path, &datadir, global)
+            read_despite(&error.to_string(), path, datadir, global)
         }
         read => read.or_fail(),
     };
-    let file = match &global.config {
+    match &global.config {
         Some(path) => {
             // The paths in the file are resolved against its absolute path.
             check_utf8(&path::absolute(path).or_bad("--config")?).or_bad("--config")?;
-            read(path)?
+            read(path)
         }
-        None if datadir.settings_file().exists() => read(&datadir.settings_file())?,
-        None => NodeSettings::default(),
-    };
-    Ok((datadir, flags.or(file)))
+        None if datadir.settings_file().exists() => read(&datadir.settings_file()),
+        None => Ok(NodeSettings::default()),
+    }
 }
 
 /// Reads the valid lines of a file that has `error`. An invalid line may be meant to select another

@@ -1,5 +1,7 @@
 //! Opens, creates and unlocks the wallet selected by `--wallet`.
 
+use std::io::{self, IsTerminal};
+
 use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::input;
@@ -129,16 +131,78 @@ pub(crate) fn new_address(context: &Context, wallet: &mut Wallet) -> CliResult<P
 /// default wallet is created if necessary. A named wallet must exist, because its name may be
 /// mistyped.
 pub(crate) fn payout(context: &Context) -> CliResult<PubkeyHash> {
-    let mut wallet = match context.named_wallet() {
-        Some(_) => open(context)?,
-        None => open_or_create(context)?,
-    };
-    let addresses = wallet.addresses(context.spec.coin_type);
-    let first = addresses.into_iter().find(|owned| !owned.is_change());
-    match first {
-        Some(owned) => Ok(owned.hash),
-        None => new_address(context, &mut wallet),
+    Payout::plan(context)?.address(context)
+}
+
+/// Where a payout address comes from.
+pub(crate) enum Payout {
+    /// The address exists.
+    Known(PubkeyHash),
+    /// This wallet must reveal its first address.
+    FirstAddress(Box<Wallet>),
+    /// The default wallet must be created.
+    NewWallet,
+}
+
+impl Payout {
+    /// Plans how [`payout`] gets its address, and fails if that is bound to fail. Changes nothing and
+    /// never waits for input.
+    pub(crate) fn plan(context: &Context) -> CliResult<Self> {
+        let wallet = match context.named_wallet() {
+            Some(_) => Some(open(context)?),
+            None => open_if_any(context)?,
+        };
+        match wallet {
+            Some(wallet) => Self::of_wallet(context, wallet),
+            None => check_create(context).map(|()| Self::NewWallet),
+        }
     }
+
+    fn of_wallet(context: &Context, mut wallet: Wallet) -> CliResult<Self> {
+        let coin_type = context.spec.coin_type;
+        let addresses = wallet.addresses(coin_type);
+        if let Some(first) = addresses.into_iter().find(|owned| !owned.is_change()) {
+            return Ok(Self::Known(first.hash));
+        }
+        match wallet.check_new_address(coin_type) {
+            Err(WalletError::LockedForNewNetwork { .. }) => {
+                unlock_without_input(context, &mut wallet)?;
+            }
+            checked => checked.or_fail()?,
+        }
+        Ok(Self::FirstAddress(Box::new(wallet)))
+    }
+
+    /// Returns the address. This may create the wallet, write to it, or prompt for its passphrase.
+    pub(crate) fn address(self, context: &Context) -> CliResult<PubkeyHash> {
+        match self {
+            Self::Known(hash) => Ok(hash),
+            Self::FirstAddress(mut wallet) => new_address(context, &mut wallet),
+            // Another command may have created the wallet and its first address in the meantime.
+            Self::NewWallet => Self::of_wallet(context, open_or_create(context)?)?.address(context),
+        }
+    }
+}
+
+/// Fails if [`open_or_create`] would refuse to create the wallet.
+fn check_create(context: &Context) -> CliResult {
+    let passphrase = if context.is_passphrase_streamed {
+        None
+    } else {
+        context.passphrase.given()?
+    };
+    let passphrase = passphrase.as_deref().map(String::as_str);
+    Wallet::check_create(&context.wallet_file, passphrase).or_fail()
+}
+
+/// Like [`unlock`], but leaves the wallet locked if its passphrase is yet to be typed or piped in.
+fn unlock_without_input(context: &Context, wallet: &mut Wallet) -> CliResult {
+    let waits_for_input = context.is_passphrase_streamed
+        || (io::stdin().is_terminal() && context.passphrase.given()?.is_none());
+    if waits_for_input {
+        return Ok(());
+    }
+    unlock(context, wallet)
 }
 
 /// Fails if the `address` of the flag `flag` is not the wallet's.

@@ -104,7 +104,10 @@ pub(super) const BENCH_MINER: &str = "Example:
 
 pub(super) const DOCTOR: &str = "Examples:
   quarry doctor
-  quarry doctor --chain regtest";
+  quarry doctor --chain regtest
+  quarry doctor --no-mine --rpc-listen 9000
+
+doctor runs the checks of `quarry up`, and accepts its flags and variables, except --detach and --join.";
 
 pub(super) const CHAIN: &str = "Examples:
   quarry chain show > mynet.toml

@@ -257,7 +257,7 @@ pub(crate) enum Command {
     BenchMiner(BenchMinerArgs),
     /// Check the data directory for problems and suggest fixes
     #[command(after_help = examples::DOCTOR)]
-    Doctor,
+    Doctor(Box<DoctorArgs>),
     /// Show the chain spec, or change the default network
     #[command(subcommand, after_help = examples::CHAIN)]
     Chain(ChainCommand),
@@ -311,6 +311,17 @@ pub(crate) struct UpArgs {
     /// node for later commands
     #[arg(long, value_name = "INVITATION", conflicts_with = "ephemeral")]
     pub(crate) join: Option<Invitation>,
+    #[command(flatten)]
+    pub(crate) settings: NodeSettings,
+}
+
+/// The flags of `up` that `doctor` checks. Its help refers to that of `up`, and does not repeat them.
+#[derive(Debug, clap::Args)]
+#[command(mut_args(|arg| arg.hide(true)))]
+pub(crate) struct DoctorArgs {
+    /// Check the settings as those of an ephemeral node
+    #[arg(long)]
+    pub(crate) ephemeral: bool,
     #[command(flatten)]
     pub(crate) settings: NodeSettings,
 }

@@ -1,26 +1,32 @@
 //! The `doctor` command.
 
-use quarry_node::node::{self, DoctorReport, Level, NodeSettings};
+use quarry_node::node::{self, DataDir, DoctorReport, Level, NodeSettings, PlannedStart};
 use quarry_node::wallet::{meant_name, wallet_file};
 use serde_json::{Map, Value, json};
 
-use crate::cli::args::GlobalArgs;
-use crate::cli::context::{datadir_of, quarry_command, selected_chain, selection_flags};
+use super::up::{Plan, check_flags};
+use crate::cli::args::{DoctorArgs, GlobalArgs};
+use crate::cli::context::{
+    Context, datadir_of, merge_settings, quarry_command, read_settings, selected_chain,
+    selection_flags,
+};
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::occupant::{lab_hint, network_hint};
 use crate::cli::term::output::Output;
 use crate::cli::term::progress;
 
 /// Diagnoses the data directory. It must work with an invalid configuration file or chain spec, so
-/// it does not build a `Context`.
-pub(super) fn run(global: &GlobalArgs) -> CliResult {
+/// it is not given a `Context`.
+pub(super) fn run(global: &GlobalArgs, args: &DoctorArgs) -> CliResult {
     let out = Output::new(global.json);
     let datadir = datadir_of(global)?;
-    let config = global.config.clone();
-    let file = config.unwrap_or_else(|| datadir.settings_file());
-    let settings = NodeSettings::read(&file).ok();
-    let settings = settings.or_else(|| NodeSettings::read_valid_lines(&file));
-    let choice = selected_chain(global).or(settings.and_then(|it| it.chain));
+    let mut start = PlannedStart::default();
+    let file = read_settings(global, &datadir).unwrap_or_else(|error| {
+        start.settings_error = Some(error.to_string());
+        valid_settings(global, &datadir)
+    });
+    let settings = merge_settings(global, args.settings.clone(), file);
+    let choice = selected_chain(global).or(settings.chain.clone());
     let chosen = selection_flags(global);
     let wallet = global
         .wallet
@@ -29,11 +35,18 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     // An invalid wallet name is a usage error, not a finding.
     wallet_file(datadir.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
     let spinner = progress::spinner("Checking");
+    match plan(global, &datadir, settings, args.ephemeral) {
+        Ok(plan) => {
+            start.wallet_refusal = plan.payout.err().map(|error| error.to_string());
+            start.config = Some(plan.config);
+        }
+        Err(error) => start.refusal = Some(error.to_string()),
+    }
     let mut report = node::examine(
         &datadir,
         choice.as_deref(),
         wallet,
-        &file,
+        &start,
         &|command| quarry_command(&datadir, &chosen, command),
         &mut |what| spinner.set_message(what.to_owned()),
     );
@@ -57,6 +70,27 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     } else {
         Err(CliError::Reported)
     }
+}
+
+/// Returns the valid lines of an invalid configuration file, which may select the network.
+fn valid_settings(global: &GlobalArgs, datadir: &DataDir) -> NodeSettings {
+    let file = global.config.clone();
+    let file = file.unwrap_or_else(|| datadir.settings_file());
+    NodeSettings::read_valid_lines(&file).unwrap_or_default()
+}
+
+/// Runs the checks of `up` on the stored data.
+fn plan(
+    global: &GlobalArgs,
+    datadir: &DataDir,
+    settings: NodeSettings,
+    has_ephemeral_flag: bool,
+) -> CliResult<Plan> {
+    let mut context = Context::with_settings(global, datadir.clone(), settings, false)?;
+    // The settings of an ephemeral node may be invalid for any other.
+    check_flags(&context, has_ephemeral_flag || context.is_ephemeral())?;
+    context.use_stored_data()?;
+    Plan::new(&context)
 }
 
 fn as_json(report: &DoctorReport, verify: &str) -> Value {

@@ -74,7 +74,7 @@ pub(super) fn run(args: Args) -> CliResult {
     };
     match &command {
         Command::InitBlockchain(args) => return init::run(&global, args),
-        Command::Doctor => return doctor::run(&global),
+        Command::Doctor(args) => return doctor::run(&global, args),
         Command::Completions { shell } => return shell::completions(*shell),
         Command::Man { directory } => return shell::man_pages(directory),
         _ => {}
@@ -191,7 +191,7 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
         Command::InitBlockchain(_)
         | Command::Up(_)
         | Command::Network(_)
-        | Command::Doctor
+        | Command::Doctor(_)
         | Command::Completions { .. }
         | Command::Man { .. } => {
             unreachable!("dispatched above")

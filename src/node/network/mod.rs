@@ -70,7 +70,9 @@ pub(crate) use discovery::driver::peers_file::check_peers_file;
 pub use discovery::driver::peers_file::has_had_peers;
 pub use peers::BanTarget;
 pub(crate) use peers::check_identity;
-pub(crate) use service::{canonical_peer_address, check_external_address, check_peer_address};
+pub(crate) use service::{
+    canonical_peer_address, check_config, check_external_address, check_peer_address,
+};
 pub use service::{check_free, start};
 pub(crate) use transport::NetworkKeyError;
 pub use transport::{check_network_key, create_network_key};

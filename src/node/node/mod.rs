@@ -6,7 +6,7 @@
 //! | `datadir` | data directory layout, database locking, offline access and reindex |
 //! | `doctor` | read-only diagnosis of a data directory |
 //! | `start`, `running`, `tasks` | startup order, task supervision and graceful shutdown |
-//! | `start_error` | the reasons why a node does not start |
+//! | `start_checks`, `start_error` | the checks that a start shares with `doctor`; the reasons why a node does not start |
 //! | `handover` | state kept across the restart that restores a snapshot |
 //! | `servers`, `p2p_ports` | the sockets and HTTP connections, which outlive that restart |
 //! | `mock_time` | the clock of a regtest chain that is dated in the future |
@@ -39,6 +39,7 @@ mod running;
 mod servers;
 mod signals;
 mod start;
+mod start_checks;
 mod start_error;
 mod tasks;
 mod telemetry;
@@ -63,11 +64,12 @@ pub use datadir::offline_wallets::OfflineWallets;
 pub use datadir::open::OpenError;
 pub use datadir::reindex::{RebuildError, Rebuilt, reindex};
 pub use datadir::{ChainChoiceError, DataDir, NetworkDir};
-pub use doctor::{DATADIR_FACT, DoctorReport, Level, examine, other_owner};
+pub use doctor::{DATADIR_FACT, DoctorReport, Level, PlannedStart, examine, other_owner};
 pub use handover::Handover;
 pub use quarry_core::util::format::shell_word;
 pub use running::{NodeStatus, NodeView, RunningNode};
 pub use signals::stop_on_signals;
 pub use start::start;
+pub use start_checks::check_start;
 pub use start_error::StartError;
-pub use telemetry::{LogFormat, init as init_telemetry};
+pub use telemetry::{LogFormat, check_log_level, init as init_telemetry};

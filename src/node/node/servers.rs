@@ -7,12 +7,36 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::config::ports::{self, Bound, Service};
-use super::config::{Config, Endpoints};
+use super::config::{Config, Endpoints, StratumSettings};
 use super::p2p_ports::P2pPorts;
 use super::start_error::{StartError, system};
 use crate::explorer;
 use crate::http::{self, Server};
 use crate::rpc::{self, Restart};
+
+/// The sockets of all services, before any server uses them.
+pub(super) struct Sockets {
+    rpc: Bound,
+    explorer: Bound,
+    stratum: Option<Bound>,
+    p2p: P2pPorts,
+}
+
+impl Sockets {
+    pub(super) fn bind(config: &Config) -> Result<Self, StartError> {
+        // A default port must not take a port that is explicitly configured for a service bound
+        // later.
+        let is_configured = |address| config.is_configured(address);
+        let bind = |service, at| ports::bind_unless(service, at, config.port_offset, is_configured);
+        let bind_stratum = |stratum: StratumSettings| bind(Service::Stratum, stratum.listen);
+        Ok(Self {
+            rpc: bind(Service::Rpc, config.rpc_listen)?,
+            explorer: bind(Service::Explorer, config.explorer_listen)?,
+            stratum: config.stratum.map(bind_stratum).transpose()?,
+            p2p: P2pPorts::reserve(config)?,
+        })
+    }
+}
 
 /// Dropping this closes all sockets and connections.
 pub(super) struct Servers {
@@ -27,15 +51,12 @@ pub(super) struct Servers {
 impl Servers {
     /// Binds all ports. HTTP requests wait until their application is installed.
     pub(super) fn bind(config: &Config, connections: usize) -> Result<Self, StartError> {
-        // A default port must not take a port that is explicitly configured for a service bound
-        // later.
-        let is_configured = |address| config.is_configured(address);
-        let bind = |service, at| ports::bind_unless(service, at, config.port_offset, is_configured);
-        let rpc = bind(Service::Rpc, config.rpc_listen)?;
-        let explorer = bind(Service::Explorer, config.explorer_listen)?;
-        let stratum = config.stratum.map(|it| bind(Service::Stratum, it.listen));
-        let stratum = stratum.transpose()?;
-        let p2p = P2pPorts::reserve(config)?;
+        let Sockets {
+            rpc,
+            explorer,
+            stratum,
+            p2p,
+        } = Sockets::bind(config)?;
         let busy_defaults = [
             (Service::P2p, p2p.instead_of),
             (Service::Rpc, rpc.instead_of),

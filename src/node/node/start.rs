@@ -1,9 +1,9 @@
 //! Node startup.
 //!
-//! The order is: chain database (which locks the network directory), ports, mempool, network,
-//! miner, Stratum, wallets, RPC and explorer. `node.json` is written last, because it signals to
-//! commands that the node is ready. If a step fails, or shutdown is requested between steps, the
-//! components already started are stopped.
+//! The order is: the checks that `doctor` shares, chain database (which locks the network
+//! directory), ports, mempool, network, miner, Stratum, wallets, RPC and explorer. `node.json` is
+//! written last, because it signals to commands that the node is ready. If a step fails, or shutdown
+//! is requested between steps, the components already started are stopped.
 
 use std::convert::Infallible;
 use std::io;
@@ -28,6 +28,7 @@ use super::mining;
 use super::mock_time;
 use super::running::{NodeView, Parts, RunningNode};
 use super::servers::Servers;
+use super::start_checks::check_start;
 use super::start_error::{StartError, system};
 use super::tasks::{TaskError, Tasks};
 use super::telemetry;
@@ -60,6 +61,7 @@ pub async fn start(
     stop: CancellationToken,
 ) -> Result<RunningNode, StartError> {
     let started = Instant::now();
+    log::debug!(directory = %config.network_dir().path().display(), "starting the node");
     super::memory_limit::warn_if_low();
     let files = FdLimit::raise(config.stratum.is_some())?;
     let (presence, adjustable) = match handover {
@@ -68,13 +70,20 @@ pub async fn start(
     };
     let time = adjustable.time.clone();
     let (chain, writer) = {
-        let (dir, spec) = (config.network_dir(), config.spec.clone());
+        let config = config.clone();
+        let is_restart = presence.is_some();
         let options = ChainOptions {
             clock: time.clock(),
             ..ChainOptions::default()
         };
         let ended = stop.clone();
-        let open = move || open::open_when_free(&dir, &spec, &options, &ended);
+        let open = move || {
+            if !is_restart {
+                check_start(&config)?;
+            }
+            let dir = config.network_dir();
+            open::open_when_free(&dir, &config.spec, &options, &ended).map_err(StartError::from)
+        };
         tokio::select! {
             opened = blocking(open) => opened.map_err(system("the chain"))??,
             () = after_cancel(&stop, OPEN_CANCEL_TIMEOUT) => return Err(StartError::Stopped),
@@ -276,22 +285,11 @@ impl Starting<'_> {
         controls: &Controls,
         mempool: &MempoolHandle,
     ) -> Result<NetworkHandle, StartError> {
-        let config = self.config;
-        let defaults = network::Config::new(config.network_dir().path(), listen);
+        let configured = self.config.network(listen);
         let settings = network::Config {
-            inbound_slots: defaults.inbound_slots.min(self.files.connections()),
-            quic: config.quic,
-            mdns: config.mdns,
-            kademlia: config.kademlia,
-            external: config.external_addresses.clone(),
-            upnp: config.upnp,
-            installation: config.installation.clone(),
-            peers: config.peers.clone(),
-            bootnodes: config.bootnodes.clone(),
-            network_key_file: config.network_key_file.clone(),
-            minimum_work: config.minimum_work,
+            inbound_slots: configured.inbound_slots.min(self.files.connections()),
             controls: controls.clone(),
-            ..defaults
+            ..configured
         };
         let (chain, cancel) = (self.chain.clone(), self.cancel.clone());
         let (handle, task) = network::start(settings, chain, mempool.clone(), cancel)?;

@@ -131,17 +131,16 @@ pub(super) fn set_debug(part: &'static str, debug: bool) {
     }
 }
 
-/// Installs the global log subscriber, which writes to `writer`. `level` is a level or a list of
-/// filter directives.
+/// Fails if [`init`] would reject `level`.
 ///
 /// # Errors
-/// [`TelemetryError`] if `level` is invalid or logging is already initialized.
-pub fn init(
-    level: &str,
-    format: LogFormat,
-    colours: bool,
-    writer: BoxMakeWriter,
-) -> Result<(), TelemetryError> {
+/// [`TelemetryError::Level`].
+pub fn check_log_level(level: &str) -> Result<(), TelemetryError> {
+    parse_level(level).map(drop)
+}
+
+/// Returns the filter for a level or a list of filter directives, and the text of that filter.
+fn parse_level(level: &str) -> Result<(EnvFilter, String), TelemetryError> {
     let bad = |reason: String| TelemetryError::Level {
         text: level.to_owned(),
         reason,
@@ -162,6 +161,21 @@ pub fn init(
         _ => format!("{quiet},{level}"),
     };
     let filter = EnvFilter::try_new(&directives).map_err(|error| bad(error.to_string()))?;
+    Ok((filter, directives))
+}
+
+/// Installs the global log subscriber, which writes to `writer`. `level` is a level or a list of
+/// filter directives.
+///
+/// # Errors
+/// [`TelemetryError`] if `level` is invalid or logging is already initialized.
+pub fn init(
+    level: &str,
+    format: LogFormat,
+    colours: bool,
+    writer: BoxMakeWriter,
+) -> Result<(), TelemetryError> {
+    let (filter, directives) = parse_level(level)?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(writer)

@@ -24,6 +24,7 @@
 mod balance;
 mod copies;
 pub(crate) mod descriptor;
+mod dry_run;
 mod error;
 mod files;
 mod keychain;

@@ -5,12 +5,13 @@ mod accounts;
 mod banner;
 mod feed;
 mod join;
+mod plan;
 mod status_line;
 mod sync_line;
 
 use std::cell::Cell;
 use std::fs::File;
-use std::io::{self, IsTerminal};
+use std::io;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -18,25 +19,21 @@ use std::time::Duration;
 use accounts::Accounts;
 use banner::Summary;
 pub(super) use join::join;
-use quarry_core::primitives::PubkeyHash;
-use quarry_node::network::Installation;
-use quarry_node::node::{
-    self, Config, Ephemeral, Handover, NodeSettings, RunningNode, StartError, StratumSettings,
-};
-use quarry_node::rpc::RpcUser;
+pub(super) use plan::{Plan, check_flags};
+use quarry_node::node::{self, Config, Ephemeral, Handover, NodeSettings, RunningNode, StartError};
 use serde_json::json;
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::args::UpArgs;
 use crate::cli::context::Context;
+use crate::cli::deletion;
 use crate::cli::detach::{Caller, WaitingCaller};
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::{run_until_stopped, run_with_workers, start_output};
 use crate::cli::occupant::{other_network_hint, require_stopped};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
-use crate::cli::{deletion, wallet_access};
 
 /// How long the banner waits for libp2p to report the node's listen addresses.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -56,7 +53,7 @@ struct Report {
 
 /// Runs a node until it is stopped or fails.
 pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -> CliResult {
-    check_regtest_flags(&context, args.ephemeral)?;
+    check_flags(&context, args.ephemeral)?;
     if let Some(flag) = overridden_mining_flag(&context.settings, &args.settings) {
         context.out.warn(&format!(
             "{flag} does not start the miner, because no-mine is set in the settings file, a \
@@ -79,23 +76,6 @@ pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -
     match ephemeral {
         Some(ephemeral) => end_ephemeral(ephemeral, result, report.is_announced),
         None => result,
-    }
-}
-
-fn check_regtest_flags(context: &Context, is_ephemeral: bool) -> CliResult {
-    let settings = &context.settings;
-    match settings.regtest_flag() {
-        Some(flag) if !context.spec.is_regtest() => Err(CliError::Usage(format!(
-            "{flag} works only on regtest, but the network is '{}': add --chain regtest",
-            context.spec.name
-        ))),
-        // What the directory holds now does not matter: another network can use its wallets later.
-        _ if settings.rpc_password.is_some() && !is_ephemeral => Err(CliError::usage(
-            "--rpc-password is no secret, and would open the stored wallets, which all networks \
-             share: add --ephemeral, or keep the data and use --rpc-auth with credentials from \
-             `quarry rpc-auth USER`",
-        )),
-        _ => Ok(()),
     }
 }
 
@@ -140,7 +120,7 @@ fn leave_ephemeral(context: &mut Context) -> CliResult {
 /// Like [`run`], but also stops the node when standard input closes. The supervisor holds the other
 /// end of that pipe, so the node cannot outlive it, even if the supervisor is killed.
 pub(super) fn run_as_child(mut context: Context) -> CliResult {
-    check_regtest_flags(&context, false)?;
+    check_flags(&context, false)?;
     leave_ephemeral(&mut context)?;
     // The nodes of a lab share the cores, so a second worker would only add wakeups and memory.
     run_with_workers(1, |stop| async move {
@@ -223,58 +203,8 @@ fn open_log(context: &Context) -> CliResult<File> {
     opened.or_fail_to(format!("open the log {}", path.display()))
 }
 
-pub(super) fn config(context: &Context) -> CliResult<Config> {
-    let (settings, installation) =
-        join::with_remembered(context.settings.clone(), &context.network())?;
-    let mine_to = mine_to(context, &settings)?;
-    let stratum = match settings.stratum_listen {
-        None => None,
-        // Stratum can use `--mining-address` even if CPU mining is off.
-        Some(listen) => Some(StratumSettings {
-            listen,
-            payout: mine_to.or(mining_address(context)?),
-        }),
-    };
-    Ok(Config {
-        mine_to,
-        stratum,
-        faucet_wallet: context.named_wallet().unwrap_or_default().to_owned(),
-        installation: Installation {
-            flags: context.command("")["quarry".len()..].trim_end().to_owned(),
-            up_command: Some(join::up_command(
-                &context.selected,
-                settings.network_key_file.as_deref(),
-            )),
-            directories: context.network().storage_dirs(),
-            ..installation
-        },
-        rpc_users: rpc_users(settings.rpc_auth.as_deref().unwrap_or_default())?,
-        ..Config::new(context.datadir.clone(), context.spec.clone(), settings)
-    })
-}
-
-/// Parses `--mining-address`, if given.
-fn mining_address(context: &Context) -> CliResult<Option<PubkeyHash>> {
-    let given = context.settings.mining_address.as_deref();
-    let address = given.map(|text| context.address("--mining-address", text));
-    Ok(address.transpose()?.map(|address| address.pubkey_hash()))
-}
-
-fn rpc_users(texts: &[String]) -> CliResult<Vec<RpcUser>> {
-    let users = texts.iter().map(|text| text.parse().or_bad("--rpc-auth"));
-    users.collect()
-}
-
-/// Returns true if CPU mining is enabled. On regtest it is opt-in: as in Bitcoin Core, blocks are
-/// generated on demand.
-fn mining_enabled(context: &Context, settings: &NodeSettings) -> bool {
-    let is_requested = settings.threads.is_some()
-        || settings.mining_address.is_some()
-        || settings.hash_rate.is_some();
-    match settings.no_mine {
-        Some(no_mine) => !no_mine,
-        None => is_requested || !context.spec.is_regtest(),
-    }
+fn config(context: &Context) -> CliResult<Config> {
+    Plan::new(context)?.into_config(context)
 }
 
 /// Returns an option among `given`, the flags and variables, that asks for mining in vain.
@@ -292,25 +222,6 @@ fn overridden_mining_flag(merged: &NodeSettings, given: &NodeSettings) -> Option
     ];
     let (flag, _) = flags.into_iter().find(|(_, is_given)| *is_given)?;
     merged.no_mine?.then_some(flag)
-}
-
-/// Returns the payout address for CPU mining, or `None` if mining is off. The default is the
-/// wallet's first address; the wallet is created if necessary.
-fn mine_to(context: &Context, settings: &NodeSettings) -> CliResult<Option<PubkeyHash>> {
-    let given = mining_address(context)?;
-    if !mining_enabled(context, settings) {
-        return Ok(None);
-    }
-    if given.is_some() {
-        return Ok(given);
-    }
-    let is_new = !context.wallet_file.exists();
-    let payout = wallet_access::payout(context)?;
-    // Otherwise standard error is the log, which a program may parse.
-    if is_new && io::stderr().is_terminal() {
-        wallet_access::note_recovery_phrase(context);
-    }
-    Ok(Some(payout))
 }
 
 /// Runs the node until it stops, and on its first start prints the summary. Returns a handover if
@@ -406,54 +317,7 @@ fn announce(
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use clap::Parser;
-
     use super::*;
-    use crate::cli::args::{Args, Command};
-
-    /// Returns the context of `quarry up` on `chain` with additional `flags`.
-    fn context(datadir: &Path, chain: &str, flags: &[&str]) -> Context {
-        let datadir = datadir.to_str().expect("valid UTF-8");
-        let words = ["quarry", "--datadir", datadir, "--chain", chain, "up"];
-        let words = words.iter().chain(flags);
-        let Args {
-            global, command, ..
-        } = Args::try_parse_from(words).expect("valid arguments");
-        let Command::Up(up) = command else {
-            panic!("up")
-        };
-        Context::new(&global, *up).expect("valid context")
-    }
-
-    /// With mDNS, two independent regtest nodes on one LAN would merge their chains.
-    #[test]
-    fn mdns_is_opt_in_on_regtest() {
-        let datadir = tempfile::tempdir().expect("create a directory");
-        let looks = |chain: &str, flags: &[&str]| {
-            let flags = [&["--no-mine"], flags].concat();
-            let context = context(datadir.path(), chain, &flags);
-            config(&context).expect("valid settings").mdns
-        };
-        assert!(looks("dev", &[]) && !looks("dev", &["--no-mdns"]));
-        assert!(!looks("regtest", &[]) && looks("regtest", &["--no-mdns=false"]));
-    }
-
-    /// Unthrottled mining on regtest would halve the block subsidy to zero within seconds.
-    #[test]
-    fn mining_is_opt_in_on_regtest() {
-        let datadir = tempfile::tempdir().expect("create a directory");
-        let mines = |chain: &str, flags: &[&str]| {
-            let context = context(datadir.path(), chain, flags);
-            mining_enabled(&context, &context.settings)
-        };
-        let address = ["--mining-address", "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8"];
-        assert!(mines("dev", &[]) && !mines("dev", &["--no-mine"]));
-        assert!(!mines("regtest", &[]) && !mines("regtest", &["--no-mine", "--threads", "1"]));
-        assert!(mines("regtest", &["--threads", "1"]) && mines("regtest", &address));
-        assert!(mines("regtest", &["--no-mine=false"]) && mines("regtest", &["--hash-rate", "0"]));
-    }
 
     #[test]
     fn mining_flag_that_loses_to_no_mine_is_reported() {

@@ -17,7 +17,9 @@ use libp2p::request_response::{self, InboundRequestId, Message, OutboundFailure,
 use libp2p::swarm::SwarmEvent;
 use libp2p::{PeerId, identify};
 use quarry_core::util::log;
-pub(crate) use start::{canonical_peer_address, check_external_address, check_peer_address};
+pub(crate) use start::{
+    canonical_peer_address, check_config, check_external_address, check_peer_address,
+};
 pub use start::{check_free, start};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};

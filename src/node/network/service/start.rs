@@ -30,11 +30,58 @@ use crate::network::relay::gossip::Inbox;
 use crate::network::sync::PeerChains;
 use crate::network::sync::driver::{SnapshotSource, SyncDriver};
 use crate::network::timer::Timer;
-use crate::network::transport::{Bandwidth, NetworkKey, Shaper, short_reason};
+use crate::network::transport::{Bandwidth, NetworkKey, Shaper, check_quic, short_reason};
 use crate::network::{
     AddressError, Config, ControlError, Controls, Diagnosis, NetworkError, NetworkHandle,
     NetworkMetrics, NetworkStatus, behaviour,
 };
+
+/// The parts of a [`Config`] that can be invalid, parsed and loaded.
+struct Validated {
+    shaper: Shaper,
+    network_key: Option<NetworkKey>,
+    /// The manual peers and the bootnodes.
+    routes: Vec<(Source, Route)>,
+    external: Vec<Multiaddr>,
+}
+
+impl Validated {
+    /// This must change nothing, because [`check_config`] calls it too.
+    fn new(config: &Config) -> Result<Self, NetworkError> {
+        let Controls { allowed, links } = &config.controls;
+        let invalid = |part, error: ControlError| NetworkError::Setup {
+            part,
+            reason: error.to_string(),
+        };
+        check_length(allowed.as_deref().unwrap_or_default())
+            .map_err(|error| invalid("--allow-peer", error))?;
+        let shaper = Shaper::new(config.quic);
+        shaper
+            .set(links.clone(), None)
+            .map_err(|error| invalid("--link", error))?;
+        let key_file = config.network_key_file.as_deref();
+        let network_key = key_file.map(NetworkKey::load).transpose()?;
+        check_quic(config.quic, network_key.as_ref())?;
+        let mut routes = Vec::new();
+        for address in &config.peers {
+            routes.push((Source::Manual, Route::parse(address)?));
+        }
+        for address in &config.bootnodes {
+            routes.push((Source::Bootnode, Route::parse(address)?));
+        }
+        Ok(Self {
+            shaper,
+            network_key,
+            routes,
+            external: external_addresses(&config.external)?,
+        })
+    }
+}
+
+/// Fails if [`start`] would reject a setting or the network key. Changes nothing.
+pub(crate) fn check_config(config: &Config) -> Result<(), NetworkError> {
+    Validated::new(config).map(drop)
+}
 
 /// Starts the network task. Must be called inside a tokio runtime. The caller must have reserved
 /// the listen ports, or checked them with [`check_free`].
@@ -50,20 +97,14 @@ pub fn start(
     mempool: MempoolHandle,
     cancel: CancellationToken,
 ) -> Result<(NetworkHandle, JoinHandle<Result<(), NetworkError>>), NetworkError> {
-    let Controls { allowed, links } = config.controls.clone();
-    let invalid = |part, error: ControlError| NetworkError::Setup {
-        part,
-        reason: error.to_string(),
-    };
-    check_length(allowed.as_deref().unwrap_or_default())
-        .map_err(|error| invalid("--allow-peer", error))?;
-    let shaper = Shaper::new(config.quic);
-    shaper
-        .set(links, None)
-        .map_err(|error| invalid("--link", error))?;
+    let Validated {
+        shaper,
+        network_key,
+        routes,
+        external,
+    } = Validated::new(&config)?;
+    let allowed = config.controls.allowed.clone();
     let key = load_or_create_identity(&config.identity_file)?;
-    let network_key = config.network_key_file.as_deref();
-    let network_key = network_key.map(NetworkKey::load).transpose()?;
     let book = PeerStore::load(&config.peers_file);
     let known = book.tried();
     let id = chain.reader().spec().chain_id();
@@ -84,19 +125,13 @@ pub fn start(
         gate.block(ban.0, Duration::from_secs(left));
     }
     let mut dialer = Dialer::default();
-    for (source, list) in [
-        (Source::Manual, &config.peers),
-        (Source::Bootnode, &config.bootnodes),
-    ] {
-        for address in list {
-            let route = Route::parse(address)?;
-            if source == Source::Manual
-                && let Some(peer) = route.peer()
-            {
-                swarm.behaviour_mut().gate.add_manual(&peer);
-            }
-            dialer.add(source, route, Duration::ZERO);
+    for (source, route) in routes {
+        if source == Source::Manual
+            && let Some(peer) = route.peer()
+        {
+            swarm.behaviour_mut().gate.add_manual(&peer);
         }
+        dialer.add(source, route, Duration::ZERO);
     }
     for (peer, addresses) in known {
         let route = Route::Addresses {
@@ -116,7 +151,6 @@ pub fn start(
                 })?;
         }
     }
-    let external = external_addresses(&config.external)?;
     for address in &external {
         swarm.add_external_address(address.clone());
     }

@@ -38,6 +38,17 @@ pub(crate) use psk::NetworkKeyError;
 pub use psk::{check_network_key, create_network_key};
 pub(super) use shaping::Shaper;
 
+/// Fails if QUIC is enabled in a private network.
+pub(super) const fn check_quic(
+    with_quic: bool,
+    network_key: Option<&NetworkKey>,
+) -> Result<(), NetworkError> {
+    if with_quic && network_key.is_some() {
+        return Err(NetworkError::QuicInClosedNetwork);
+    }
+    Ok(())
+}
+
 /// Builds the transport. Must be called inside a tokio runtime.
 ///
 /// # Errors
@@ -49,9 +60,7 @@ pub(crate) fn build(
     bandwidth: Bandwidth,
     shaper: Shaper,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
-    if with_quic && network_key.is_some() {
-        return Err(NetworkError::QuicInClosedNetwork);
-    }
+    check_quic(with_quic, network_key)?;
     let noise = noise::Config::new(key).map_err(|error| NetworkError::Setup {
         part: "the Noise transport",
         reason: error.to_string(),

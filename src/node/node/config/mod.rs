@@ -16,7 +16,7 @@ use settings::NodeSettings;
 
 use crate::explorer::{BroadcastPolicy, CorsOrigin};
 use crate::miner::{AutoMining, CpuShare, HashRate, Kernel, Niceness, ThreadCount};
-use crate::network::{Controls, Installation};
+use crate::network::{self, Controls, Installation};
 use crate::node::datadir::{DataDir, NetworkDir};
 use crate::rpc::RpcUser;
 
@@ -151,6 +151,34 @@ impl Config {
     /// Returns the network's subdirectory of the data directory.
     pub(super) fn network_dir(&self) -> NetworkDir {
         self.datadir.network(&self.spec)
+    }
+
+    /// Returns the settings of a P2P network that listens on the addresses `listen`.
+    pub(super) fn network(&self, listen: Vec<SocketAddr>) -> network::Config {
+        network::Config {
+            quic: self.quic,
+            mdns: self.mdns,
+            kademlia: self.kademlia,
+            external: self.external_addresses.clone(),
+            upnp: self.upnp,
+            installation: self.installation.clone(),
+            peers: self.peers.clone(),
+            bootnodes: self.bootnodes.clone(),
+            network_key_file: self.network_key_file.clone(),
+            minimum_work: self.minimum_work,
+            controls: self.controls.clone(),
+            ..network::Config::new(self.network_dir().path(), listen)
+        }
+    }
+
+    /// Returns true if no setting changes a listen address.
+    pub(super) fn has_default_addresses(&self) -> bool {
+        let default = ListenAt::default();
+        self.listen.is_empty()
+            && self.rpc_listen == default
+            && self.explorer_listen == default
+            && self.stratum.is_none()
+            && self.port_offset == 0
     }
 
     /// Returns true if peers or bootnodes are configured, so that the node is not ready without a

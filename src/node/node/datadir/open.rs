@@ -126,7 +126,7 @@ pub(super) fn in_use(dir: &NetworkDir) -> OpenError {
     }
 }
 
-pub(super) fn check_unfinished(dir: &NetworkDir) -> Result<(), OpenError> {
+pub(in crate::node) fn check_unfinished(dir: &NetworkDir) -> Result<(), OpenError> {
     if dir.has_unfinished_reindex() {
         Err(OpenError::UnfinishedReindex(dir.path().to_owned()))
     } else {

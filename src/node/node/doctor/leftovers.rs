@@ -84,7 +84,7 @@ fn leftover_databases(found: &mut DoctorReport, dir: &NetworkDir) {
 mod tests {
     use quarry_core::os::files::temp_path;
 
-    use super::super::examine;
+    use super::super::{PlannedStart, examine};
     use super::*;
 
     #[test]
@@ -106,9 +106,9 @@ mod tests {
         let backup_path = network.path().join("db.damaged-1");
         fs::create_dir(&backup_path).expect("the directory is writable");
         let advice = || {
-            let settings = dir.settings_file();
+            let start = PlannedStart::default();
             let quarry = |command: &str| format!("quarry {command}");
-            let found = examine(&dir, Some("dev"), None, &settings, &quarry, &mut |_| {});
+            let found = examine(&dir, Some("dev"), None, &start, &quarry, &mut |_| {});
             let fixes = found.findings.into_iter().map(|one| (one.what, one.mend));
             fixes.collect::<Vec<_>>()
         };

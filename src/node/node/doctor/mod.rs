@@ -5,9 +5,11 @@ mod chain_spec;
 mod leftovers;
 mod optional_files;
 mod permissions;
+mod start;
 mod wallet;
 
 pub use permissions::other_owner;
+pub use start::PlannedStart;
 
 use std::fs;
 use std::io;
@@ -20,9 +22,8 @@ use quarry_core::primitives::Amount;
 use quarry_core::util::format::shell_word;
 
 use crate::chain::{ChainError, inspect};
-use crate::network::{self, Condition, NetworkError, check_identity, check_network_key};
-use crate::node::config::settings::NodeSettings;
-use crate::node::datadir::lock::{Occupant, lock_holder};
+use crate::network::Condition;
+use crate::node::datadir::lock::Occupant;
 use crate::node::datadir::{DataDir, NetworkDir};
 use crate::rpc::results::GetBlockchainInfo;
 use crate::rpc::{Client, ClientError};
@@ -31,6 +32,8 @@ use crate::storage::StorageError;
 /// Name of the fact that holds the data directory's path. The JSON key `data_folder` of `quarry
 /// doctor` is derived from it, so it must not change.
 pub const DATADIR_FACT: &str = "Data folder";
+
+const UNUSABLE: &str = "the chain is unusable until this is fixed; wallets are not affected";
 
 /// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,6 +68,8 @@ pub struct DoctorReport {
     pub has_chain: bool,
     /// True if a running node or another process has the database open.
     pub is_used: bool,
+    /// True if a read-only file system has been reported, which explains why nothing can be created.
+    is_read_only: bool,
 }
 
 impl DoctorReport {
@@ -94,14 +99,14 @@ impl DoctorReport {
 
 /// Checks a data directory without modifying it.
 ///
-/// `choice` is the `--chain` value, `wallet` the `--wallet` value and `settings` the configuration
-/// file. `quarry` expands a subcommand to a full command line for this data directory. `progress`
-/// receives the name of each column family as it is scanned.
+/// `choice` is the `--chain` value, `wallet` the `--wallet` value and `start` the result of the
+/// checks of `up`. `quarry` expands a subcommand to a full command line for this data directory.
+/// `progress` receives the name of each column family as it is scanned.
 pub fn examine(
     dir: &DataDir,
     choice: Option<&str>,
     wallet: Option<&str>,
-    settings: &Path,
+    start: &PlannedStart,
     quarry: &dyn Fn(&str) -> String,
     progress: &mut dyn FnMut(&str),
 ) -> DoctorReport {
@@ -130,6 +135,12 @@ pub fn examine(
                 "the first command that needs the data directory creates it",
                 Some(quarry("up")),
             );
+            start::report_settings_file(&mut found, start);
+            start::report_wallet(&mut found, start);
+            match chain {
+                Ok(spec) => start::check(&mut found, dir, &spec, start, quarry),
+                Err(error) => chain_spec::unknown(&mut found, dir, choice, &error, quarry),
+            }
             return found;
         }
         Err(error) => {
@@ -147,13 +158,17 @@ pub fn examine(
     if !has_usable_disks || !permissions::is_allowed(&mut found, dir, &quarry("doctor")) {
         return found;
     }
-    check_settings(&mut found, settings, &dir.settings_file());
-    wallet::check_all(&mut found, dir, wallet, chain.as_ref().ok(), quarry);
+    start::report_settings_file(&mut found, start);
+    // The check of all wallets has the fix for a wallet that is missing or does not open.
+    if wallet::check_all(&mut found, dir, wallet, chain.as_ref().ok(), quarry) {
+        start::report_wallet(&mut found, start);
+    }
     optional_files::check_datadir(&mut found, path);
     leftovers::check_datadir(&mut found, path);
     match chain {
         Ok(spec) => {
             leftovers::check_ephemeral(&mut found, dir, &spec, quarry);
+            start::check(&mut found, dir, &spec, start, quarry);
             let network = dir.network(&spec);
             if choice.is_none() && !network.path().exists() {
                 chain_spec::forgotten(&mut found, dir, quarry);
@@ -208,27 +223,6 @@ fn check_disks(found: &mut DoctorReport, dirs: &[PathBuf]) -> bool {
     false
 }
 
-/// Checks the configuration file `file`. It may be absent if it is the default path, `usual`.
-fn check_settings(found: &mut DoctorReport, file: &Path, usual: &Path) {
-    match NodeSettings::read(file) {
-        Ok(settings) => {
-            let key = settings.network_key_file.as_deref();
-            if let Some(Err(error)) = key.map(check_network_key) {
-                found.problem(
-                    error.to_string(),
-                    "the node cannot start without its pre-shared key",
-                    None,
-                );
-            }
-        }
-        Err(_) if file == usual && !file.exists() => {}
-        Err(error) => {
-            let why = "the node and most commands fail until you correct this file, or the --config that names it";
-            found.problem(error.to_string(), why, None);
-        }
-    }
-}
-
 fn check_network(
     found: &mut DoctorReport,
     dir: &NetworkDir,
@@ -251,45 +245,9 @@ fn check_network(
         return;
     }
     found.is_used = check_node(found, dir);
-    check_key(found, dir);
     optional_files::check_network_dir(found, dir);
     leftovers::check_network_dir(found, dir);
-    if dir.has_unfinished_reindex() {
-        // While a reindex prepares the old database, the new one has no lock yet.
-        let holder = lock_holder(&dir.rebuild()).or_else(|| lock_holder(&dir.database()));
-        match holder {
-            Some(pid) => found.note(
-                format!("process {pid} is reindexing this chain"),
-                "the chain is unusable until the reindex finishes",
-                None,
-            ),
-            None if !dir.database().exists() => found.problem(
-                format!(
-                    "a reindex was interrupted before {} replaced the old database",
-                    dir.rebuild().display()
-                ),
-                "the new database is complete, but the chain is unusable until it is renamed",
-                Some(quarry("reindex")),
-            ),
-            None => found.problem(
-                "a reindex was interrupted",
-                "the chain is unusable until the reindex finishes; it resumes where it stopped",
-                Some(quarry(if is_broken(dir, spec) {
-                    "reindex --salvage"
-                } else {
-                    "reindex"
-                })),
-            ),
-        }
-    }
     check_database(found, dir, spec, quarry, progress);
-}
-
-/// Returns true if RocksDB cannot open the database.
-fn is_broken(dir: &NetworkDir, spec: &ChainSpec) -> bool {
-    let found = inspect(&dir.database(), spec, false, &mut |_| {});
-    let is_unopenable = |error| matches!(error, ChainError::Storage(StorageError::Database(_)));
-    dir.has_lost_database() || found.is_err_and(is_unopenable)
 }
 
 /// Reports whether a node is running. Returns true if a node or any other process is using the
@@ -345,25 +303,6 @@ fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
     occupant.is_some()
 }
 
-/// Checks the libp2p identity key, from which the peer ID is derived.
-fn check_key(found: &mut DoctorReport, dir: &NetworkDir) {
-    let file = network::Config::new(dir.path(), Vec::new()).identity_file;
-    let Err(error) = check_identity(&file) else {
-        return;
-    };
-    let (why, fix) = match &error {
-        NetworkError::File { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => (
-            "the node cannot start unless it can read its identity key",
-            format!("chmod 600 {}", shell_word(&file)),
-        ),
-        _ => (
-            "the node cannot start with this key; without the file it generates a new peer ID, so its /p2p/… addresses change",
-            move_aside_command(&file),
-        ),
-    };
-    found.problem(error.to_string(), why, Some(fix));
-}
-
 fn check_database(
     found: &mut DoctorReport,
     dir: &NetworkDir,
@@ -371,15 +310,10 @@ fn check_database(
     quarry: &dyn Fn(&str) -> String,
     progress: &mut dyn FnMut(&str),
 ) {
-    let unusable = "the chain is unusable until this is fixed; wallets are not affected";
     let path = dir.database();
-    if dir.has_lost_database() {
-        let what = format!("the CURRENT file of {} is missing", path.display());
-        found.problem(what, unusable, Some(quarry("reindex --salvage")));
-        return;
-    }
     if !path.join("CURRENT").exists() {
-        if !dir.has_unfinished_reindex() {
+        // The checks of a start have reported a database that is lost or being rebuilt.
+        if !dir.has_chain() {
             found.note(
                 "there is no database yet",
                 "the node creates it on first start",
@@ -406,7 +340,7 @@ fn check_database(
         }
         Err(error) => {
             let fix = fix_for(&error, dir, spec, quarry);
-            found.problem(error.to_string(), unusable, fix);
+            found.problem(error.to_string(), UNUSABLE, fix);
             return;
         }
     };
@@ -432,11 +366,13 @@ fn check_database(
             .push(("Database", format!("{rows} entries read")));
     }
     if let Some(what) = &inspection.contradiction {
-        found.problem(what.clone(), unusable, Some(quarry("reindex")));
+        found.problem(what.clone(), UNUSABLE, Some(quarry("reindex")));
     }
-    let unreadable = inspection.unreadable().map(|(column, scan)| {
+    let unreadable = inspection.unreadable().filter_map(|(column, scan)| {
         let error = scan.first_error.as_deref().unwrap_or_default();
-        format!("part of column family '{column}' is unreadable: {error}")
+        // The check of the tip may have failed on the same entry.
+        let is_new = inspection.contradiction.as_deref() != Some(error);
+        is_new.then(|| format!("part of column family '{column}' is unreadable: {error}"))
     });
     let miscounted = inspection.miscounted().map(|(column, rows, expected)| {
         format!("column family '{column}' has {rows} entries, expected {expected}")
@@ -513,9 +449,9 @@ mod tests {
     fn missing_datadir_is_a_note() {
         let tmp = tempfile::tempdir().expect("create a directory");
         let dir = DataDir::new(tmp.path().join("mistyped"));
-        let settings = dir.settings_file();
+        let start = PlannedStart::default();
         let quarry = |command: &str| format!("quarry {command}");
-        let found = examine(&dir, None, None, &settings, &quarry, &mut |_| {});
+        let found = examine(&dir, None, None, &start, &quarry, &mut |_| {});
         assert!(found.is_healthy() && !found.has_chain);
         assert!(found.findings[0].what.ends_with("is the path correct?"));
     }

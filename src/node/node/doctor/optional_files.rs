@@ -43,7 +43,7 @@ mod tests {
 
     use quarry_core::consensus::ChainSpec;
 
-    use super::super::{Level, examine};
+    use super::super::{Level, PlannedStart, examine};
     use super::*;
     use crate::node::datadir::DataDir;
     use crate::wallet::Wallet;
@@ -55,9 +55,9 @@ mod tests {
         let network = dir.network(&ChainSpec::dev());
         network.create().expect("the directory is writable");
         Wallet::create(dir.wallet_file(), None).expect("the directory is writable");
-        let settings = dir.settings_file();
+        let start = PlannedStart::default();
         let quarry = |command: &str| format!("quarry {command}");
-        let look = || examine(&dir, Some("dev"), None, &settings, &quarry, &mut |_| {}).findings;
+        let look = || examine(&dir, Some("dev"), None, &start, &quarry, &mut |_| {}).findings;
         let before = look();
         let in_network =
             ["peers.json", "mempool.dat", "fees.dat"].map(|name| network.path().join(name));

@@ -56,6 +56,7 @@ pub(super) fn is_allowed(found: &mut DoctorReport, dir: &DataDir, doctor: &str) 
         return true;
     };
     let is_forbidden = error.kind() == ErrorKind::PermissionDenied;
+    found.is_read_only = error.kind() == ErrorKind::ReadOnlyFilesystem;
     let fix = match owner_of(dir.path()) {
         _ if is_own => format!("chmod -R u+rwX {word}"),
         Some(owner @ 1..) if owner != user => format!("sudo -u '#{owner}' {doctor}"),

@@ -18,14 +18,15 @@ struct Restore {
 }
 
 /// Checks the default wallet and all named wallets, without decrypting them. `asked` is the
-/// `--wallet` value, and `spec` the chain spec if it could be loaded.
+/// `--wallet` value, and `spec` the chain spec if it could be loaded. Returns false if it reports
+/// that the selected wallet is missing or does not open.
 pub(super) fn check_all(
     found: &mut DoctorReport,
     dir: &DataDir,
     asked: Option<&str>,
     spec: Option<&ChainSpec>,
     quarry: &dyn Fn(&str) -> String,
-) {
+) -> bool {
     let from_backup = |name: &str| {
         quarry(&format!(
             "rpc restorewallet {} BACKUP",
@@ -33,6 +34,7 @@ pub(super) fn check_all(
         ))
     };
     let file = dir.wallet_file();
+    let mut is_default_broken = false;
     match Wallet::open(&file) {
         Err(WalletError::NotFound { .. }) => found.facts.push(("Wallet", "none".to_owned())),
         opened => {
@@ -40,7 +42,9 @@ pub(super) fn check_all(
                 phrase: quarry("restore-wallet"),
                 backup: from_backup(""),
             };
-            if let Some(protection) = check_wallet(found, dir, opened, &file, spec, &restore) {
+            let protection = check_wallet(found, dir, opened, &file, spec, &restore);
+            is_default_broken = protection.is_none();
+            if let Some(protection) = protection {
                 let fact = format!("{}, {protection}", file.display());
                 found.facts.push(("Wallet", fact));
             }
@@ -62,17 +66,22 @@ pub(super) fn check_all(
             backup: from_backup(name),
         };
         let protection = check_wallet(found, dir, Wallet::open(file), file, spec, &restore);
-        healthy.extend(protection.map(|protection| format!("{name} ({protection})")));
+        healthy.extend(protection.map(|protection| (name, protection)));
     }
     if !healthy.is_empty() {
-        found.facts.push(("Wallets", healthy.join(", ")));
+        let listed = healthy.iter();
+        let mut listed = listed.map(|(name, protection)| format!("{name} ({protection})"));
+        found.facts.push(("Wallets", listed.join(", ")));
     }
-    let asked = asked.filter(|asked| !asked.is_empty());
-    if let Some(missing) = asked.filter(|asked| named.iter().all(|(name, _)| name != asked)) {
-        let what = format!("wallet '{missing}' does not exist");
+    let Some(asked) = asked.filter(|asked| !asked.is_empty()) else {
+        return !is_default_broken;
+    };
+    if named.iter().all(|(name, _)| name != asked) {
+        let what = format!("wallet '{asked}' does not exist");
         let why = "it was selected with --wallet; to recover a lost wallet from its recovery phrase, use `restore-wallet` instead of `create-wallet`";
-        found.problem(what, why, Some(of_wallet(missing, "create-wallet")));
+        found.problem(what, why, Some(of_wallet(asked, "create-wallet")));
     }
+    healthy.iter().any(|(name, _)| *name == asked)
 }
 
 /// Reports problems with the wallet in `file` and its journal.
@@ -193,14 +202,14 @@ fn fix_for(error: &WalletError, wallet: &Path, restore: &Restore) -> (String, Op
 mod tests {
     use std::fs;
 
-    use super::super::{Finding, Level, examine};
+    use super::super::{Finding, Level, PlannedStart, examine};
     use super::*;
     use crate::wallet::wallet_file;
 
     fn diagnose_chain(dir: &DataDir, chain: &str, asked: Option<&str>) -> DoctorReport {
-        let settings = dir.settings_file();
+        let start = PlannedStart::default();
         let quarry = |command: &str| format!("quarry {command}");
-        examine(dir, Some(chain), asked, &settings, &quarry, &mut |_| {})
+        examine(dir, Some(chain), asked, &start, &quarry, &mut |_| {})
     }
 
     /// Returns the findings that mention `file`.

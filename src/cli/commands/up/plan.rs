@@ -1,0 +1,184 @@
+//! What `up` makes of its settings before it starts a node.
+//!
+//! `doctor` calls [`check_flags`] and [`Plan::new`] too, so they must change nothing and never wait
+//! for input. A new refusal belongs in one of them, or in [`node::check_start`].
+
+use std::io::{self, IsTerminal};
+
+use quarry_core::primitives::PubkeyHash;
+use quarry_node::network::Installation;
+use quarry_node::node::{self, Config, NodeSettings, StratumSettings};
+use quarry_node::rpc::RpcUser;
+
+use super::join;
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::wallet_access::{self, Payout};
+
+/// The checks that need no stored data, and so can precede the setup of an ephemeral node.
+pub(in crate::cli::commands) fn check_flags(context: &Context, is_ephemeral: bool) -> CliResult {
+    check_regtest_flags(context, is_ephemeral)?;
+    match &context.settings.log_level {
+        Some(level) => node::check_log_level(level).or_bad("--log-level"),
+        None => Ok(()),
+    }
+}
+
+fn check_regtest_flags(context: &Context, is_ephemeral: bool) -> CliResult {
+    let settings = &context.settings;
+    match settings.regtest_flag() {
+        Some(flag) if !context.spec.is_regtest() => Err(CliError::Usage(format!(
+            "{flag} works only on regtest, but the network is '{}': add --chain regtest",
+            context.spec.name
+        ))),
+        // What the directory holds now does not matter: another network can use its wallets later.
+        _ if settings.rpc_password.is_some() && !is_ephemeral => Err(CliError::usage(
+            "--rpc-password is no secret, and would open the stored wallets, which all networks \
+             share: add --ephemeral, or keep the data and use --rpc-auth with credentials from \
+             `quarry rpc-auth USER`",
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// A start for which nothing has been written yet.
+pub(in crate::cli::commands) struct Plan {
+    /// The node's configuration, without the address that [`Self::payout`] provides.
+    pub(in crate::cli::commands) config: Config,
+    /// The payout of the CPU miner, or `None` if mining is off. Its error is kept here, so that
+    /// `doctor` can still check the configuration.
+    pub(in crate::cli::commands) payout: CliResult<Option<Payout>>,
+}
+
+impl Plan {
+    pub(in crate::cli::commands) fn new(context: &Context) -> CliResult<Self> {
+        let (settings, installation) =
+            join::with_remembered(context.settings.clone(), &context.network())?;
+        let given = mining_address(context)?;
+        let payout = match given {
+            _ if !mining_enabled(context, &settings) => Ok(None),
+            Some(hash) => Ok(Some(Payout::Known(hash))),
+            None => Payout::plan(context).map(Some),
+        };
+        // Stratum can use `--mining-address` even if CPU mining is off.
+        let stratum = settings.stratum_listen.map(|listen| StratumSettings {
+            listen,
+            payout: given,
+        });
+        let config = Config {
+            stratum,
+            faucet_wallet: context.named_wallet().unwrap_or_default().to_owned(),
+            installation: Installation {
+                flags: context.command("")["quarry".len()..].trim_end().to_owned(),
+                up_command: Some(join::up_command(
+                    &context.selected,
+                    settings.network_key_file.as_deref(),
+                )),
+                directories: context.network().storage_dirs(),
+                ..installation
+            },
+            rpc_users: rpc_users(settings.rpc_auth.as_deref().unwrap_or_default())?,
+            ..Config::new(context.datadir.clone(), context.spec.clone(), settings)
+        };
+        Ok(Self { config, payout })
+    }
+
+    /// Completes the configuration with the payout address. This may create the wallet, or prompt for
+    /// its passphrase.
+    pub(super) fn into_config(self, context: &Context) -> CliResult<Config> {
+        let mut config = self.config;
+        let Some(payout) = self.payout? else {
+            return Ok(config);
+        };
+        // A start that the node will refuse must not write to the wallet.
+        if !matches!(payout, Payout::Known(_)) {
+            node::check_start(&config).or_fail()?;
+        }
+        let is_new_wallet = matches!(payout, Payout::NewWallet);
+        config.mine_to = Some(payout.address(context)?);
+        if let Some(stratum) = &mut config.stratum {
+            stratum.payout = config.mine_to;
+        }
+        // Otherwise standard error is the log, which a program may parse.
+        if is_new_wallet && io::stderr().is_terminal() {
+            wallet_access::note_recovery_phrase(context);
+        }
+        Ok(config)
+    }
+}
+
+/// Parses `--mining-address`, if given.
+fn mining_address(context: &Context) -> CliResult<Option<PubkeyHash>> {
+    let given = context.settings.mining_address.as_deref();
+    let address = given.map(|text| context.address("--mining-address", text));
+    Ok(address.transpose()?.map(|address| address.pubkey_hash()))
+}
+
+fn rpc_users(texts: &[String]) -> CliResult<Vec<RpcUser>> {
+    let users = texts.iter().map(|text| text.parse().or_bad("--rpc-auth"));
+    users.collect()
+}
+
+/// Returns true if CPU mining is enabled. On regtest it is opt-in: as in Bitcoin Core, blocks are
+/// generated on demand.
+fn mining_enabled(context: &Context, settings: &NodeSettings) -> bool {
+    let is_requested = settings.threads.is_some()
+        || settings.mining_address.is_some()
+        || settings.hash_rate.is_some();
+    match settings.no_mine {
+        Some(no_mine) => !no_mine,
+        None => is_requested || !context.spec.is_regtest(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use clap::Parser;
+
+    use super::*;
+    use crate::cli::args::{Args, Command};
+
+    /// Returns the context of `quarry up` on `chain` with additional `flags`.
+    fn context(datadir: &Path, chain: &str, flags: &[&str]) -> Context {
+        let datadir = datadir.to_str().expect("valid UTF-8");
+        let words = ["quarry", "--datadir", datadir, "--chain", chain, "up"];
+        let words = words.iter().chain(flags);
+        let Args {
+            global, command, ..
+        } = Args::try_parse_from(words).expect("valid arguments");
+        let Command::Up(up) = command else {
+            panic!("up")
+        };
+        Context::new(&global, *up).expect("valid context")
+    }
+
+    /// With mDNS, two independent regtest nodes on one LAN would merge their chains.
+    #[test]
+    fn mdns_is_opt_in_on_regtest() {
+        let datadir = tempfile::tempdir().expect("create a directory");
+        let looks = |chain: &str, flags: &[&str]| {
+            let flags = [&["--no-mine"], flags].concat();
+            let context = context(datadir.path(), chain, &flags);
+            Plan::new(&context).expect("valid settings").config.mdns
+        };
+        assert!(looks("dev", &[]) && !looks("dev", &["--no-mdns"]));
+        assert!(!looks("regtest", &[]) && looks("regtest", &["--no-mdns=false"]));
+    }
+
+    /// Unthrottled mining on regtest would halve the block subsidy to zero within seconds.
+    #[test]
+    fn mining_is_opt_in_on_regtest() {
+        let datadir = tempfile::tempdir().expect("create a directory");
+        let mines = |chain: &str, flags: &[&str]| {
+            let context = context(datadir.path(), chain, flags);
+            mining_enabled(&context, &context.settings)
+        };
+        let address = ["--mining-address", "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8"];
+        assert!(mines("dev", &[]) && !mines("dev", &["--no-mine"]));
+        assert!(!mines("regtest", &[]) && !mines("regtest", &["--no-mine", "--threads", "1"]));
+        assert!(mines("regtest", &["--threads", "1"]) && mines("regtest", &address));
+        assert!(mines("regtest", &["--no-mine=false"]) && mines("regtest", &["--hash-rate", "0"]));
+    }
+}

@@ -1,0 +1,155 @@
+//! Reports why a node would not start. The checks are those of the start itself; this file adds only
+//! the consequences and the fixes.
+
+use std::io;
+
+use quarry_core::consensus::ChainSpec;
+
+use super::{DoctorReport, UNUSABLE, move_aside_command, shell_word};
+use crate::chain::{ChainError, inspect};
+use crate::network::NetworkError;
+use crate::node::config::Config;
+use crate::node::config::settings::NodeSettings;
+use crate::node::datadir::lock::lock_holder;
+use crate::node::datadir::open::OpenError;
+use crate::node::datadir::{DataDir, NetworkDir};
+use crate::node::servers::Sockets;
+use crate::node::start_checks::refusals;
+use crate::node::start_error::StartError;
+use crate::storage::StorageError;
+
+const DOES_NOT_START: &str = "the node does not start until this is corrected";
+
+/// What the command `up` has made of its settings, before it would start a node.
+#[derive(Debug, Default)]
+pub struct PlannedStart {
+    /// Why the configuration file cannot be loaded.
+    pub settings_error: Option<String>,
+    /// Why `up` rejects the settings.
+    pub refusal: Option<String>,
+    /// Why the selected wallet cannot give the miner an address.
+    pub wallet_refusal: Option<String>,
+    /// The node's configuration. Without one, the node's files are checked with the defaults.
+    pub config: Option<Config>,
+}
+
+pub(super) fn report_settings_file(found: &mut DoctorReport, start: &PlannedStart) {
+    if let Some(error) = &start.settings_error {
+        let why = "the node and most commands fail until you correct this file, or the --config that names it";
+        found.problem(error, why, None);
+    }
+}
+
+pub(super) fn report_wallet(found: &mut DoctorReport, start: &PlannedStart) {
+    if let Some(error) = &start.wallet_refusal {
+        let why = "the block rewards go to this wallet, so the node starts only with --no-mine or --mining-address";
+        found.problem(error, why, None);
+    }
+}
+
+/// Reports what stops a node of the network `spec`, apart from the contents of its database.
+pub(super) fn check(
+    found: &mut DoctorReport,
+    dir: &DataDir,
+    spec: &ChainSpec,
+    start: &PlannedStart,
+    quarry: &dyn Fn(&str) -> String,
+) {
+    if let Some(error) = &start.refusal {
+        found.problem(error, DOES_NOT_START, None);
+    }
+    let defaults = Config::new(dir.clone(), spec.clone(), NodeSettings::default());
+    let config = start.config.as_ref().unwrap_or(&defaults);
+    for error in refusals(config).into_iter().chain(port_error(config)) {
+        report(found, &error, config, quarry);
+    }
+}
+
+/// Binds the node's ports for an instant, and returns the error, if any.
+fn port_error(config: &Config) -> Option<StartError> {
+    // A node skips the default ports that are busy.
+    if config.has_default_addresses() {
+        return None;
+    }
+    // All networks share the settings, so any node of this data directory may hold these ports.
+    let mut networks = config.datadir.networks();
+    if networks.any(|network| network.occupant().is_some()) {
+        return None;
+    }
+    Sockets::bind(config).err()
+}
+
+fn report(
+    found: &mut DoctorReport,
+    error: &StartError,
+    config: &Config,
+    quarry: &dyn Fn(&str) -> String,
+) {
+    let (why, fix) = match error {
+        StartError::Open(OpenError::UnfinishedReindex(_)) => {
+            return report_reindex(found, &config.network_dir(), &config.spec, quarry);
+        }
+        StartError::Open(OpenError::Folder { .. }) if found.is_read_only => return,
+        StartError::Open(OpenError::LostDatabase(_)) => {
+            (UNUSABLE, Some(quarry("reindex --salvage")))
+        }
+        StartError::Network(NetworkError::File { path, source })
+            if source.kind() == io::ErrorKind::PermissionDenied =>
+        {
+            let why = "the node cannot start unless it can read its identity key";
+            (why, Some(format!("chmod 600 {}", shell_word(path))))
+        }
+        StartError::Network(
+            NetworkError::File { path, .. } | NetworkError::BadIdentity { path, .. },
+        ) => {
+            let why = "the node cannot start with this key; without the file it generates a new peer ID, so its /p2p/… addresses change";
+            (why, Some(move_aside_command(path)))
+        }
+        StartError::Network(NetworkError::NetworkKey(_)) => {
+            ("the node cannot start without its pre-shared key", None)
+        }
+        _ => (DOES_NOT_START, None),
+    };
+    found.problem(error.to_string(), why, fix);
+}
+
+fn report_reindex(
+    found: &mut DoctorReport,
+    dir: &NetworkDir,
+    spec: &ChainSpec,
+    quarry: &dyn Fn(&str) -> String,
+) {
+    // While a reindex prepares the old database, the new one has no lock yet.
+    let holder = lock_holder(&dir.rebuild()).or_else(|| lock_holder(&dir.database()));
+    match holder {
+        Some(pid) => found.note(
+            format!("process {pid} is reindexing this chain"),
+            "the chain is unusable until the reindex finishes",
+            None,
+        ),
+        None if !dir.database().exists() => found.problem(
+            format!(
+                "a reindex was interrupted before {} replaced the old database",
+                dir.rebuild().display()
+            ),
+            "the new database is complete, but the chain is unusable until it is renamed",
+            Some(quarry("reindex")),
+        ),
+        None => found.problem(
+            "a reindex was interrupted",
+            "the chain is unusable until the reindex finishes; it resumes where it stopped",
+            Some(quarry(if is_broken(dir, spec) {
+                "reindex --salvage"
+            } else {
+                "reindex"
+            })),
+        ),
+    }
+}
+
+/// Returns true if RocksDB cannot open the database.
+fn is_broken(dir: &NetworkDir, spec: &ChainSpec) -> bool {
+    let found = inspect(&dir.database(), spec, false, &mut |_| {});
+    let is_unopenable = |error| matches!(error, ChainError::Storage(StorageError::Database(_)));
+    dir.has_lost_database() || found.is_err_and(is_unopenable)
+}

@@ -1,0 +1,106 @@
+//! Finds, without changing any file, the reasons why a node would not start.
+//!
+//! [`start`](super::start()) and `doctor` both call [`refusals`], so a new refusal belongs here. Only
+//! the database's contents and the ports are left out: a start learns about them by opening them.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use rustix::fs::{Access, AtFlags, CWD, accessat};
+
+use super::config::Config;
+use super::datadir::NetworkDir;
+use super::datadir::open::{OpenError, check_unfinished};
+use super::fd_limit::FdLimit;
+use super::start_error::{StartError, system};
+use crate::network;
+use crate::rpc::CookieError;
+
+/// Fails if a node would refuse to start with `config`. Blocking.
+///
+/// # Errors
+/// The first reason.
+pub fn check_start(config: &Config) -> Result<(), StartError> {
+    let first = refusals(config).into_iter().next();
+    first.map_or(Ok(()), Err)
+}
+
+/// Returns the reasons why a node would refuse to start with `config`. Blocking.
+pub(super) fn refusals(config: &Config) -> Vec<StartError> {
+    let dir = config.network_dir();
+    // The checks of files would only repeat this error.
+    if let Err(source) = check_creatable(&dir) {
+        let path = dir.path().to_owned();
+        return vec![OpenError::Folder { path, source }.into()];
+    }
+    let p2p = config.network(Vec::new());
+    let file_limit = FdLimit::raise(config.stratum.is_some());
+    let results = [
+        file_limit.map(drop).map_err(StartError::from),
+        check_unfinished(&dir).map_err(StartError::from),
+        check_not_lost(&dir).map_err(StartError::from),
+        config.password_user().map(drop).map_err(system("the RPC")),
+        network::check_identity(&p2p.identity_file).map_err(StartError::from),
+        network::check_config(&p2p).map_err(StartError::from),
+        check_cookie(&dir).map_err(StartError::from),
+        check_node_file(&dir).map_err(system("node.json")),
+    ];
+    results.into_iter().filter_map(Result::err).collect()
+}
+
+/// Fails unless the database's directory exists or can be created.
+fn check_creatable(dir: &NetworkDir) -> io::Result<()> {
+    dir.check_links()?;
+    let database = dir.database();
+    let Some(nearest) = database.ancestors().find(|path| path.exists()) else {
+        return Ok(());
+    };
+    if !nearest.is_dir() {
+        let reason = format!("{} is not a directory", nearest.display());
+        return Err(io::Error::new(io::ErrorKind::NotADirectory, reason));
+    }
+    if nearest == database {
+        return Ok(());
+    }
+    check_writable(nearest)
+}
+
+fn check_writable(dir: &Path) -> io::Result<()> {
+    let needed = Access::WRITE_OK | Access::EXEC_OK;
+    let Err(error) = accessat(CWD, dir, needed, AtFlags::EACCESS) else {
+        return Ok(());
+    };
+    match error.kind() {
+        io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => Err(error.into()),
+        // The system does not know, so the attempt to create the directory decides.
+        _ => Ok(()),
+    }
+}
+
+fn check_not_lost(dir: &NetworkDir) -> Result<(), OpenError> {
+    // A pending restore replaces the database.
+    if !dir.snapshots().is_restoring() && dir.has_lost_database() {
+        return Err(OpenError::LostDatabase(dir.database()));
+    }
+    Ok(())
+}
+
+fn check_cookie(dir: &NetworkDir) -> Result<(), CookieError> {
+    let path = dir.cookie_file();
+    match fs::symlink_metadata(&path) {
+        Ok(found) if found.is_symlink() => Err(CookieError::Symlink(path)),
+        Ok(found) if !found.is_file() => Err(CookieError::NotAFile(path)),
+        _ => Ok(()),
+    }
+}
+
+/// The node renames a new file to `node.json`, which replaces anything but a directory.
+fn check_node_file(dir: &NetworkDir) -> io::Result<()> {
+    let path = dir.node_file();
+    if fs::symlink_metadata(&path).is_ok_and(|found| found.is_dir()) {
+        let reason = format!("{} is a directory; remove it", path.display());
+        return Err(io::Error::new(io::ErrorKind::IsADirectory, reason));
+    }
+    Ok(())
+}
