@@ -42,6 +42,7 @@ mod send;
 mod service;
 mod shell;
 mod snapshots;
+mod start_refusals;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod walk_through;
