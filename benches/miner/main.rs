@@ -44,6 +44,7 @@ fn latency(threads: ThreadCount, kernel: Kernel, share: f64, niceness: u8) {
         niceness: Niceness::new(niceness).expect("in range"),
         payout: None,
         enabled: true,
+        guest: None,
     };
     let latency = measure_latency(&config, ROUNDS).expect("the template can be built");
     println!(

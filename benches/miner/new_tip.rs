@@ -206,6 +206,7 @@ fn mine(node: &Node) -> (MinerHandle, quarry_node::miner::MinerTask) {
         niceness: Niceness::default(),
         payout: Some(PubkeyHash::ZERO),
         enabled: true,
+        guest: None,
     };
     let (chain, mempool) = (node.chain.clone(), node.mempool.clone());
     spawn(config, chain, mempool, system_clock()).expect("threads")

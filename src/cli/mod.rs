@@ -12,6 +12,7 @@
 //! | `wallet_access` | opening, creating and unlocking the wallet file |
 //! | `wallet_client` | the wallet's RPC methods, in a node or in this process |
 //! | `mining_address` | the configured address for block rewards |
+//! | `guest` | whether a node is a guest of a paced network, and its limit |
 //! | `ownership` | rejects root's writes to another user's data directory |
 //! | `interrupts` | signals that wait for a payment's receipt |
 //! | `block_json` | JSON forms of a block |
@@ -27,6 +28,7 @@ mod deletion;
 mod detach;
 mod error;
 mod foreground;
+mod guest;
 mod interrupts;
 mod mining_address;
 mod occupant;

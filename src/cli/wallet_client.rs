@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::backend::{Backend, IfMissing, open_wallets, rpc_failure};
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
+use super::guest;
 use super::interrupts::Interrupts;
 use super::mining_address;
 use super::term::passphrase::Secret;
@@ -221,7 +222,8 @@ impl<'a> WalletClient<'a> {
             return None;
         };
         let spinner = progress::spinner("Mining the block");
-        let mined = mining_address::configured(self.context, None)
+        let mined = check_not_guest(self.context)
+            .and_then(|()| mining_address::configured(self.context, None))
             .and_then(|configured| configured.map_or_else(payout, Ok))
             .and_then(|to| wallets.confirm(txids, to, interrupts.flag()).or_fail());
         spinner.finish_and_clear();
@@ -239,6 +241,16 @@ impl<'a> WalletClient<'a> {
         }
         mined.ok().flatten()
     }
+}
+
+/// Blocks at full speed could replace those of a paced network, once the guest's node starts.
+fn check_not_guest(context: &Context) -> CliResult {
+    if guest::is_guest(context)? {
+        return Err(CliError::failure(
+            "no node is running, and a guest of a paced network does not mine",
+        ));
+    }
+    Ok(())
 }
 
 /// Converts the error of a wallet's call.

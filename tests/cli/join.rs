@@ -3,6 +3,7 @@
 use std::fs;
 
 use quarry_core::consensus::ChainSpec;
+use serde_json::Value;
 use test_support::cli::{DataDir, FREE_PORTS, Node, Run, wait_until};
 
 /// A data directory whose default network has trivial proof of work. `variant` changes its ID.
@@ -198,29 +199,165 @@ fn only_local_clients_read_in_ready_which_peer_is_missing() {
     assert!(ready("Via: proxy\r\n").ends_with("not ready: no peers are connected\n"));
 }
 
-#[test]
-fn guest_of_a_paced_network_mines_only_if_its_user_asks() {
-    let mines = |datadir: &DataDir, flags: &[&str]| {
-        let _node = datadir.up(flags);
-        !datadir.json(&["rpc", "getminingstatus"])["address"].is_null()
-    };
-    let (host, guest, next) = (DataDir::new(), DataDir::new(), DataDir::new());
-    let (paced, invitation) = up(&host, &["--hash-rate", "0"]);
-    let address = guest.new_address();
-    assert!(!mines(&guest, &["--join", &invitation]));
-    assert!(!mines(&guest, &["--join", &invitation]));
-    assert!(!mines(&guest, &["--mining-address", &address]));
-    for flag in ["--hash-rate=1", "--threads=1", "--no-mine=false"] {
-        assert!(mines(&guest, &[flag]), "{flag}");
-    }
-    assert!(!mines(&guest, &[]));
+/// Returns a host with coins and a paused miner, and the invitation to its network `club`.
+fn paced_host() -> (DataDir, Node, String) {
+    let host = with_network("club", 0);
+    host.run(&["mine", "110"]).ok();
+    let (node, invitation) = up(&host, &["--hash-rate", "0"]);
+    (host, node, invitation)
+}
 
-    // A guest passes the rule on, and a node without a pace ends it.
-    let (inviter, invitation) = up(&guest, &[]);
-    assert!(!mines(&next, &["--join", &invitation]));
+/// `DataDir::new_address` expects the address version of `dev`.
+fn new_address(datadir: &DataDir) -> String {
+    let line = datadir.run(&["create-wallet"]).ok();
+    line.strip_prefix("New address: ").unwrap().to_owned()
+}
+
+fn mining_status(datadir: &DataDir) -> Value {
+    datadir.json(&["rpc", "getminingstatus"])
+}
+
+#[test]
+fn guest_without_a_mining_flag_mines_no_block() {
+    let (_host, _paced, invitation) = paced_host();
+    let mut guest = with_network("old", 0);
+    let address = new_address(&guest);
+    fs::write(guest.file("quarry.toml"), "threads = 1\nno-mine = false").unwrap();
+    guest.set("QUARRY_HASH_RATE", "1M");
+    guest.set("QUARRY_MINING_ADDRESS", &address);
+    let refusal = ["does not mine", "faucet"];
+
+    let node = guest.up(&["--join", &invitation]);
+    wait_for_height(&guest, 110);
+    assert_eq!(node.summary["guest"], "off");
+    assert_eq!(mining_status(&guest)["address"], Value::Null);
+    let status = guest.run(&["status"]).ok();
+    assert!(
+        status.contains("off (a guest of a paced network does not mine"),
+        "{status}"
+    );
+    for words in [
+        &["mine", "1"][..],
+        &["rpc", "generatetoaddress", "1", &address],
+        &[
+            "rpc",
+            "generatetodescriptor",
+            "1",
+            &format!("addr({address})"),
+        ],
+        &["rpc", "generateblock", &address, "[]"],
+    ] {
+        guest.run(words).fails(1, &refusal);
+    }
+    guest
+        .run(&["rpc", "sethashrate", "null"])
+        .fails(1, &["does not mine"]);
+    guest.run(&["stop"]).ok();
+    drop(node);
+
+    guest.run(&["mine", "1"]).fails(1, &refusal);
+    assert_eq!(guest.json(&["status"])["height"], 110);
+}
+
+#[test]
+fn guest_with_a_mining_flag_keeps_its_rate() {
+    let (_host, _paced, invitation) = paced_host();
+    let guest = with_network("old", 0);
+    let address = new_address(&guest);
+    // A block needs two hashes every 600 s.
+    let assert_share = || {
+        let rate = mining_status(&guest)["target_hashrate"].as_f64().unwrap();
+        assert_eq!((rate * 600.0 * 20.0).round(), 2.0);
+    };
+
+    let node = guest.up(&["--join", &invitation, "--mining-address", &address]);
+    wait_for_height(&guest, 110);
+    assert_eq!(mining_status(&guest)["address"], address);
+    assert_share();
+    guest
+        .run(&["rpc", "sethashrate", "1"])
+        .fails(1, &["twentieth", "--hash-rate"]);
+    guest.run(&["rpc", "sethashrate", "null"]).ok();
+    assert_share();
+    // The call takes over the miner's rate, and returns it when its client leaves.
+    let waiting = guest.spawn(&["mine", "1"]);
+    wait_until("the call mines", || {
+        mining_status(&guest)["target_hashrate"] == 0.0
+    });
+    assert_eq!(guest.json(&["status"])["height"], 110);
+    drop(waiting);
+    wait_until("the call has ended", || {
+        mining_status(&guest)["target_hashrate"] != 0.0
+    });
+    guest.run(&["rpc", "setnetworkactive", "false"]).ok();
+    guest.run(&["snapshot", "save", "now"]).ok();
+    guest.run(&["snapshot", "restore", "now"]).ok();
+    assert_share();
+    drop(node);
+
+    for flags in [
+        &["--hash-rate=50"][..],
+        &["--hash-rate=0"],
+        &["--no-mine=false", "--hash-rate=0.0001"],
+    ] {
+        let _node = guest.up(flags);
+        assert_eq!(
+            guest.run(&["mine", "2"]).ok().lines().count(),
+            2,
+            "{flags:?}"
+        );
+    }
+}
+
+#[test]
+fn guest_without_a_node_pays_without_mining() {
+    let (host, _paced, invitation) = paced_host();
+    let guest = with_network("old", 0);
+    let (address, payee) = (new_address(&guest), new_address(&host));
+    for _ in 0..4 {
+        host.run(&["send", "--to", &address, "--amount", "5"]).ok();
+    }
+    host.run(&["mine", "6"]).ok();
+    let node = guest.up(&["--join", &invitation]);
+    wait_for_height(&guest, 116);
+    guest.run(&["stop"]).ok();
+    drop(node);
+
+    let send = ["send", "--to", &payee, "--amount", "1"];
+    guest
+        .run(&[&send[..], &["--wait"]].concat())
+        .fails(1, &["needs a running node"]);
+    let first = guest.json(&send);
+    let second = guest.json(&send);
+    let merged = guest.json(&["wallet", "consolidate"]);
+    for receipt in [&first, &second, &merged] {
+        let warnings = receipt["warnings"].to_string();
+        assert!(warnings.contains("does not mine"), "{receipt}");
+    }
+    assert_eq!(guest.json(&["status"])["height"], 116);
+
+    let _node = guest.up(&[]);
+    wait_until("the host has the transactions", || {
+        let mempool = host.json(&["rpc", "getrawmempool"]);
+        let txids = [&first["txid"], &second["txid"], &merged["txids"][0]];
+        txids
+            .iter()
+            .all(|txid| mempool.as_array().unwrap().contains(txid))
+    });
+}
+
+#[test]
+fn guest_passes_the_rule_on_and_an_unpaced_inviter_ends_it() {
+    let (host, paced, invitation) = paced_host();
+    let (guest, next) = (DataDir::new(), DataDir::new());
+    let limit_after =
+        |invitation: &str| up(&next, &["--join", invitation]).0.summary["guest"].clone();
+    let (inviter, invitation) = up(&guest, &["--join", &invitation]);
+    assert_eq!(limit_after(&invitation), "off");
     drop((paced, inviter));
+    assert_eq!(limit_after(&invitation), "off");
     let (_unpaced, invitation) = up(&host, &[]);
-    assert!(mines(&next, &["--join", &invitation]));
+    assert_eq!(limit_after(&invitation), Value::Null);
 }
 
 #[test]

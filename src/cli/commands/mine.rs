@@ -1,11 +1,14 @@
 //! The `mine` command: mines blocks on demand. It is fast only at low difficulty.
 //!
 //! A running node mines the blocks, or else this process does. They include the mempool's
-//! transactions and the wallets' pending payments.
+//! transactions and the wallets' pending payments. A guest of a paced network mines only through its
+//! running node, which keeps the guest's rate.
 
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::{BlockHash, PubkeyHash};
+use quarry_node::miner::{GuestDoesNotMine, GuestMining};
+use quarry_node::rpc::results::GetMiningStatus;
 use serde_json::json;
 
 use crate::cli::args::MineArgs;
@@ -13,7 +16,7 @@ use crate::cli::backend::{Backend, IfMissing, open_wallets, rpc_failure};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::progress;
-use crate::cli::{mining_address, wallet_access};
+use crate::cli::{guest, mining_address, wallet_access};
 
 /// Target duration of one batch of blocks; progress is reported after each. The batch size doubles
 /// after a faster batch and halves after a slower one.
@@ -33,6 +36,7 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
         wallet_access::check_exists(context)?;
     }
     let backend = Backend::find(context, IfMissing::Create)?;
+    check_guest_limit(context, &backend)?;
     let payout = match given {
         Some(address) => address.pubkey_hash(),
         // This may create the default wallet, so it comes after the chain has been opened
@@ -66,6 +70,26 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
     ended.map_err(|error| {
         error.map_message(|why| explain(context, args, &address, hashes.len(), &why))
     })
+}
+
+/// Fails on a guest that does not mine. On another guest, says why the blocks will be slow.
+fn check_guest_limit(context: &Context, backend: &Backend) -> CliResult {
+    let limit = match backend {
+        Backend::Online(client) => {
+            let status: GetMiningStatus = client.get("getminingstatus", json!([])).or_fail()?;
+            status.guest
+        }
+        Backend::Offline(_) => guest::is_guest(context)?.then_some(GuestMining::Off),
+    };
+    match limit {
+        Some(GuestMining::Off) => return Err(CliError::failure(GuestDoesNotMine)),
+        Some(limit) => context.out.note(format_args!(
+            "note: {}, so each block may take long; Ctrl-C ends the wait",
+            limit.describe()
+        )),
+        None => {}
+    }
+    Ok(())
 }
 
 /// Returns the configured mining address, or else the wallet's first address.

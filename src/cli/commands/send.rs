@@ -1,7 +1,8 @@
 //! The `send` command: pays from the whole wallet, or from one address that also gets the change.
 //!
 //! A running node relays the transaction. Without a node, this process mines a block that contains
-//! it and pays the reward to the configured mining address, or else to the sender.
+//! it and pays the reward to the configured mining address, or else to the sender. A guest of a
+//! paced network mines no such block, and leaves the transaction to its node's next start.
 
 use std::io::{self, IsTerminal};
 use std::num::NonZeroU32;
@@ -22,6 +23,7 @@ use super::{balance, download};
 use crate::cli::args::SendArgs;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::guest;
 use crate::cli::interrupts::Interrupts;
 use crate::cli::term::output::coins;
 use crate::cli::term::progress;
@@ -99,8 +101,10 @@ fn prepare<'a>(
     from: Option<Address>,
 ) -> CliResult<(WalletClient<'a>, GetWalletBalance, Vec<String>)> {
     let wallet = WalletClient::connect(context)?;
-    let needs_node = |wanted: NonZeroU32| wanted.get() > 1 || wallet.is_cut_off();
-    if !wallet.has_node() && args.wait.is_some_and(needs_node) {
+    if let Some(wanted) = args.wait
+        && !wallet.has_node()
+        && (wanted.get() > 1 || wallet.is_cut_off() || guest::is_guest(context)?)
+    {
         return Err(CliError::Failure(format!(
             "--wait needs a running node; start one with `{}`",
             context.command("up")

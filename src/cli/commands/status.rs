@@ -6,7 +6,7 @@ use std::time::Duration;
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, BlockHash, BlockHeader, Decode, unix_now};
 use quarry_core::util::format;
-use quarry_node::miner::AutoMining;
+use quarry_node::miner::{AutoMining, GuestMining};
 use quarry_node::network::{Condition, SyncProgress};
 use quarry_node::node::{Endpoints, OfflineChain};
 use quarry_node::rpc::Client;
@@ -268,14 +268,14 @@ fn mining(node: &NodeStatus) -> String {
 }
 
 fn miner(miner: &GetMiningStatus) -> String {
-    if miner.address.is_none() {
-        return "off".to_owned();
-    }
     let rate = format::hash_rate(miner.hashrate.as_f64().unwrap_or(0.0));
-    format!(
-        "{rate}, {} found",
-        format::count(miner.blocks_found, "block")
-    )
+    let found = format::count(miner.blocks_found, "block");
+    match (&miner.address, miner.guest) {
+        (None, Some(limit @ GuestMining::Off)) => format!("off ({})", limit.describe()),
+        (None, _) => "off".to_owned(),
+        (Some(_), Some(limit)) => format!("{rate}, {found} found ({})", limit.describe()),
+        (Some(_), None) => format!("{rate}, {found} found"),
+    }
 }
 
 #[cfg(test)]
@@ -295,6 +295,7 @@ mod tests {
                 address: address.map(str::to_owned),
                 target_hashrate: None,
                 keeps_rate: true,
+                guest: None,
             })
         };
         assert_eq!(describe(None, 0), "off");

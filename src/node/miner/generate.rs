@@ -6,16 +6,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use quarry_core::consensus::Retarget;
-use quarry_core::primitives::{Amount, Block, BlockHash, Encode, PubkeyHash, Transaction};
+use quarry_core::primitives::{
+    Amount, Block, BlockHash, BlockHeader, Encode, PubkeyHash, Transaction,
+};
 use quarry_core::util::log;
 
-use super::cpu::{ChunkSize, NonceCursor};
+use super::cpu::{ChunkSize, NonceCursor, Throttle};
 use super::template::{Template, TemplateError, build_template_blocking};
 use crate::chain::{
     BlockAccepted, ChainHandle, ChainReader, Clock, PreparedBlock, ProposalError, SubmitError,
 };
 use crate::mempool::{MempoolHandle, TemplateTx};
-use quarry_core::sha256d::NonceScanner;
+use quarry_core::sha256d::{NonceRange, NonceScanner};
 
 /// Number of blocks that can share a timestamp. A block's time must exceed the median of the
 /// previous eleven, and six equal timestamps become that median.
@@ -106,8 +108,20 @@ pub fn generate_blocking(
     clock: &Clock,
     cancel: &AtomicBool,
 ) -> Result<Vec<BlockHash>, GenerateError> {
+    generate_throttled(chain, mempool, options, clock, cancel, None)
+}
+
+/// Like [`generate_blocking`], at the hash rate that `throttle` allows.
+pub(crate) fn generate_throttled(
+    chain: &ChainHandle,
+    mempool: Option<&MempoolHandle>,
+    options: &GenerateOptions,
+    clock: &Clock,
+    cancel: &AtomicBool,
+    throttle: Option<Throttle<'_>>,
+) -> Result<Vec<BlockHash>, GenerateError> {
     let mut found = Vec::new();
-    let solver = Solver::new(clock, cancel)?;
+    let solver = Solver::new(clock, cancel, throttle)?;
     let ended = add_blocks(chain, mempool, options, solver, &mut found);
     if found.is_empty() || found.len() == options.count as usize {
         return ended.map(|()| found);
@@ -175,8 +189,20 @@ pub fn generate_block_blocking(
     clock: &Clock,
     cancel: &AtomicBool,
 ) -> Result<Block, GenerateError> {
+    generate_block_throttled(chain, transactions, payout, clock, cancel, None)
+}
+
+/// Like [`generate_block_blocking`], at the hash rate that `throttle` allows.
+pub(crate) fn generate_block_throttled(
+    chain: &ChainHandle,
+    transactions: Vec<Arc<Transaction>>,
+    payout: PubkeyHash,
+    clock: &Clock,
+    cancel: &AtomicBool,
+    throttle: Option<Throttle<'_>>,
+) -> Result<Block, GenerateError> {
     let reader = chain.reader();
-    let mut solver = Solver::new(clock, cancel)?;
+    let mut solver = Solver::new(clock, cancel, throttle)?;
     let transactions: Vec<_> = transactions.into_iter().map(zero_fee_entry).collect();
     // Check `cancel` on every retry, so that a constantly changing tip cannot block the caller
     // forever.
@@ -234,10 +260,15 @@ struct Solver<'a> {
     remaining_blocks: u64,
     clock: &'a Clock,
     cancel: &'a AtomicBool,
+    throttle: Option<Throttle<'a>>,
 }
 
 impl<'a> Solver<'a> {
-    fn new(clock: &'a Clock, cancel: &'a AtomicBool) -> Result<Self, GenerateError> {
+    fn new(
+        clock: &'a Clock,
+        cancel: &'a AtomicBool,
+        throttle: Option<Throttle<'a>>,
+    ) -> Result<Self, GenerateError> {
         let salt = getrandom::u32().map_err(|error| GenerateError::Random(error.to_string()))?;
         Ok(Self {
             cursor: NonceCursor::new(salt, 0),
@@ -246,6 +277,7 @@ impl<'a> Solver<'a> {
             remaining_blocks: 0,
             clock,
             cancel,
+            throttle,
         })
     }
 
@@ -270,6 +302,20 @@ impl<'a> Solver<'a> {
         self.chunk.count().min(allowed.max(1))
     }
 
+    /// Returns the number of nonces tried, and any solution.
+    fn scan(
+        &mut self,
+        scanner: &NonceScanner,
+        range: NonceRange,
+        reader: &ChainReader,
+    ) -> (u32, Option<BlockHeader>) {
+        if let Some(throttle) = &mut self.throttle {
+            return throttle.scan(scanner, range, reader);
+        }
+        let found = scanner.run(range);
+        (range.tried(found.as_ref()), found)
+    }
+
     fn solve(
         &mut self,
         reader: &ChainReader,
@@ -286,8 +332,7 @@ impl<'a> Solver<'a> {
                     return Ok(Outcome::TriesExhausted);
                 }
                 let begin = Instant::now();
-                let found = scanner.run(range);
-                let tried = range.tried(found.as_ref());
+                let (tried, found) = self.scan(&scanner, range, reader);
                 self.tries = self.tries.saturating_sub(tried.into());
                 if let Some(header) = found {
                     let block = template.solved(extra_nonce, header);

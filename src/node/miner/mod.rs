@@ -27,11 +27,11 @@ pub(crate) mod testing;
 mod tests;
 
 pub use cpu::{
-    CpuShare, KernelSpeed, LatencyStats, MinerConfig, MinerHandle, MinerTask, Niceness,
-    ThreadCount, TimeBase, measure_kernels, measure_latency, spawn,
+    CpuShare, GuestDoesNotMine, GuestMining, KernelSpeed, LatencyStats, MinerConfig, MinerHandle,
+    MinerTask, Niceness, ThreadCount, TimeBase, measure_kernels, measure_latency, spawn,
 };
-pub(crate) use cpu::{HashRate, MinerConfigError, MinerStatus};
-pub(crate) use generate::Dating;
+pub(crate) use cpu::{HashRate, MinerConfigError, MinerStatus, Throttle, guest_share};
+pub(crate) use generate::{Dating, generate_block_throttled, generate_throttled};
 pub use generate::{GenerateError, GenerateOptions, generate_block_blocking, generate_blocking};
 pub use genesis::mine_genesis;
 pub use quarry_core::sha256d::Kernel;

@@ -32,6 +32,7 @@ pub(crate) fn config(threads: usize) -> MinerConfig {
         niceness: Niceness::default(),
         payout: None,
         enabled: true,
+        guest: None,
     }
 }
 

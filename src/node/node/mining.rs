@@ -39,7 +39,8 @@ pub(super) async fn gate(
     if mines || stratum.is_some() {
         let mut status = network.status();
         // A node's share of an experiment must not depend on its connections.
-        let is_in_lab = miner.target_hash_rate().is_some() && network.controls().allowed.is_some();
+        let is_in_lab =
+            miner.requested_hash_rate().is_some() && network.controls().allowed.is_some();
         let mut works = None;
         loop {
             let sync = network.sync_progress(&chain);

@@ -51,6 +51,7 @@ pub use activity::{Activity, ActivityWatch, Reorg};
 pub use block_file::{BlockFileError, BlockFileReader, write_record};
 pub use block_file::{XorKey, xor_key_beside};
 pub use config::Config;
+pub use config::mining_request::MiningRequest;
 pub use config::ports::{ListenAt, Service};
 pub use config::settings::NodeSettings;
 pub use config::small_file::read_small_file;

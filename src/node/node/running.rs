@@ -262,7 +262,7 @@ impl RunningNode {
         Adjustable {
             time: view.time.clone(),
             controls: view.network.controls(),
-            hash_rate: view.miner.target_hash_rate(),
+            hash_rate: view.miner.requested_hash_rate(),
             auto_mining: view.miner.auto_mining(),
             fee_estimate: view.mempool.fixed_fee_estimate(),
             wallets,

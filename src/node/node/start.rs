@@ -314,6 +314,7 @@ impl Starting<'_> {
             payout: self.config.mine_to,
             // `mining::gate` enables it once the node is synced.
             enabled: false,
+            guest: self.config.guest,
         };
         let (miner, mut task) = miner::spawn(
             settings,

@@ -3,6 +3,7 @@
 use std::path::{self, PathBuf};
 
 use quarry_core::primitives::Amount;
+use quarry_node::miner::GuestMining;
 use quarry_node::network::Invitation;
 use quarry_node::node::{Config, Endpoints};
 use serde::Serialize;
@@ -22,6 +23,9 @@ pub(super) struct Summary {
     mining_address: Option<String>,
     threads: usize,
     cpu_share: f64,
+    /// The limit on a guest of a paced network.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    guest: Option<GuestMining>,
     p2p: String,
     rpc: String,
     cookie: PathBuf,
@@ -120,6 +124,11 @@ impl Summary {
             notes
                 .push("without --hash-rate, regtest's reward can fall to 0 within a minute".into());
         }
+        // With `--no-mine`, a rate would suggest that the node mines.
+        let limit = config
+            .guest
+            .filter(|limit| *limit == GuestMining::Off || config.mine_to.is_some());
+        notes.extend(limit.map(|limit| limit.describe().to_owned()));
         Self {
             version: env!("CARGO_PKG_VERSION"),
             pid: std::process::id(),
@@ -131,6 +140,7 @@ impl Summary {
                 .map(|hash| context.address_of(hash).to_string()),
             threads: config.threads.get().get(),
             cpu_share: config.cpu_share.get(),
+            guest: config.guest,
             p2p: endpoints.p2p.to_string(),
             rpc: endpoints.rpc.to_string(),
             cookie: context.network().cookie_file(),

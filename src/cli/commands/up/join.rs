@@ -1,8 +1,8 @@
 //! `up --join`: fetches an invitation's chain spec, and remembers the network and the peer.
 //!
-//! The network becomes the default through `network.toml`. The peer, the network key and whether
-//! to mine go to a configuration file in the network's directory. Nothing is written until every
-//! check has passed.
+//! The network becomes the default through `network.toml`. The peer and the network key go to a
+//! configuration file in the network's directory, in which `no-mine` marks a guest. Nothing is
+//! written until every check has passed.
 
 use std::path::{self, Path, PathBuf};
 
@@ -19,8 +19,7 @@ use quarry_node::node::{DataDir, NetworkDir, NodeSettings, shell_word};
 use crate::cli::commands::default_network;
 use crate::cli::context::{Context, quarry_command};
 use crate::cli::error::{CliError, CliResult, Context as _};
-
-const JOINED_FILE: &str = "joined.toml";
+use crate::cli::guest;
 
 /// Returns the chain spec of the network that the node is to run.
 pub(in crate::cli::commands) fn join(
@@ -57,24 +56,15 @@ pub(in crate::cli::commands) fn join(
             default_network::describe(context, &spec)
         ));
     }
-    if is_paced && context.settings.no_mine.is_none() && !asks_to_mine(&context.settings) {
-        context.out.note(
-            "note: this network is paced, so the node does not mine; to mine, add --hash-rate RATE",
-        );
-    }
+    let is_guest = is_paced && guest::can_have_guests(&spec);
     let joined = NodeSettings {
         peer: Some(vec![invitation.address()]),
         network_key_file: key,
-        no_mine: is_paced.then_some(true),
+        no_mine: is_guest.then_some(true),
         ..NodeSettings::default()
     };
     remember(&datadir.network(&spec), joined)?;
     Ok(spec)
-}
-
-/// A mining address says where rewards go. It may be set for every network, so it does not count.
-const fn asks_to_mine(settings: &NodeSettings) -> bool {
-    settings.hash_rate.is_some() || settings.threads.is_some()
 }
 
 /// Adds the remembered settings to `settings`. The installation has a condition if they turn mDNS
@@ -83,8 +73,10 @@ pub(super) fn with_remembered(
     mut settings: NodeSettings,
     network: &NetworkDir,
 ) -> CliResult<(NodeSettings, Installation)> {
-    let (joined, file) = (remembered(network)?, network.path().join(JOINED_FILE));
-    let (file, inviters) = (file.display(), joined.peer.unwrap_or_default());
+    let joined = remembered(network)?;
+    let path = network.joined_file();
+    let file = path.display();
+    let inviters = joined.peer.unwrap_or_default();
     let hides_lan = joined.no_mdns == Some(true) || inviters.iter().any(|it| is_container(it));
     let condition = (hides_lan && settings.no_mdns.is_none()).then(|| {
         let cause = "mDNS is off, because this node has joined a container";
@@ -116,12 +108,8 @@ pub(super) fn with_remembered(
         tracing::info!(%file, "the network is private until its key is removed from this file");
         settings.network_key_file = Some(key);
     }
-    if !asks_to_mine(&settings) {
-        settings.no_mine = settings.no_mine.or(joined.no_mine);
-    }
     let installation = Installation {
         remembered: condition,
-        is_paced: settings.hash_rate.is_some() || joined.no_mine == Some(true),
         ..Installation::default()
     };
     Ok((settings, installation))
@@ -142,7 +130,7 @@ pub(super) fn up_command(datadir: &DataDir, network_key_file: Option<&Path>) -> 
 }
 
 fn remembered(network: &NetworkDir) -> CliResult<NodeSettings> {
-    match network.path().join(JOINED_FILE) {
+    match network.joined_file() {
         file if file.exists() => {
             let mut joined = NodeSettings::read(&file).or_fail()?;
             // The OS would resolve `..` wrongly if the network's directory is a link.
@@ -202,7 +190,7 @@ fn remember(network: &NetworkDir, joined: NodeSettings) -> CliResult {
         table.insert("no-mdns".into(), true.into());
     }
     let text = format!("# Written by `quarry up`. Delete a line to forget it.\n{table}");
-    let file = network.path().join(JOINED_FILE);
+    let file = network.joined_file();
     let write = |()| write_atomic(&file, text.as_bytes(), Readers::AsUsual);
     let written = network.create().and_then(write);
     written.or_fail_to(format!("write to {}", network.path().display()))

@@ -20,7 +20,9 @@ use accounts::Accounts;
 use banner::Summary;
 pub(super) use join::join;
 pub(super) use plan::{Plan, check_flags};
-use quarry_node::node::{self, Config, Ephemeral, Handover, NodeSettings, RunningNode, StartError};
+use quarry_node::node::{
+    self, Config, Ephemeral, Handover, MiningRequest, NodeSettings, RunningNode, StartError,
+};
 use serde_json::json;
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio_util::sync::CancellationToken;
@@ -31,6 +33,7 @@ use crate::cli::deletion;
 use crate::cli::detach::{Caller, WaitingCaller};
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::{run_until_stopped, run_with_workers, start_output};
+use crate::cli::guest;
 use crate::cli::occupant::{other_network_hint, require_stopped};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
@@ -55,9 +58,15 @@ struct Report {
 pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -> CliResult {
     check_flags(&context, args.ephemeral)?;
     if let Some(flag) = overridden_mining_flag(&context.settings, &args.settings) {
+        // That flag would make a guest mine at full speed.
+        let remedy = if guest::is_guest(&context)? {
+            "remove that setting"
+        } else {
+            "replace it with --no-mine=false"
+        };
         context.out.warn(&format!(
             "{flag} does not start the miner, because no-mine is set in the settings file, a \
-             variable or a flag; to mine, replace it with --no-mine=false"
+             variable or a flag; to mine, {remedy}"
         ));
     }
     if !args.ephemeral {
@@ -122,6 +131,8 @@ fn leave_ephemeral(context: &mut Context) -> CliResult {
 pub(super) fn run_as_child(mut context: Context) -> CliResult {
     check_flags(&context, false)?;
     leave_ephemeral(&mut context)?;
+    // The lab decides how fast its nodes mine, even one that has once joined as a guest.
+    context.settings.mining_request = MiningRequest::Unlimited;
     // The nodes of a lab share the cores, so a second worker would only add wakeups and memory.
     run_with_workers(1, |stop| async move {
         stop_with_input(stop.clone()).or_fail_to("watch standard input")?;

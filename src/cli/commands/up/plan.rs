@@ -6,6 +6,7 @@
 use std::io::{self, IsTerminal};
 
 use quarry_core::primitives::PubkeyHash;
+use quarry_node::miner::GuestMining;
 use quarry_node::network::Installation;
 use quarry_node::node::{self, Config, NodeSettings, StratumSettings};
 use quarry_node::rpc::RpcUser;
@@ -13,6 +14,7 @@ use quarry_node::rpc::RpcUser;
 use super::join;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::guest;
 use crate::cli::wallet_access::{self, Payout};
 
 /// The checks that need no stored data, and so can precede the setup of an ephemeral node.
@@ -55,7 +57,10 @@ impl Plan {
         let (settings, installation) =
             join::with_remembered(context.settings.clone(), &context.network())?;
         let given = mining_address(context)?;
+        let is_guest = guest::is_guest(context)?;
+        let limit = guest::limit(&settings).filter(|_| is_guest);
         let payout = match given {
+            _ if limit == Some(GuestMining::Off) => Ok(None),
             _ if !mining_enabled(context, &settings) => Ok(None),
             Some(hash) => Ok(Some(Payout::Known(hash))),
             None => Payout::plan(context).map(Some),
@@ -67,6 +72,7 @@ impl Plan {
         });
         let config = Config {
             stratum,
+            guest: limit,
             faucet_wallet: context.named_wallet().unwrap_or_default().to_owned(),
             installation: Installation {
                 flags: context.command("")["quarry".len()..].trim_end().to_owned(),
@@ -75,6 +81,7 @@ impl Plan {
                     settings.network_key_file.as_deref(),
                 )),
                 directories: context.network().storage_dirs(),
+                is_paced: is_guest || settings.hash_rate.is_some(),
                 ..installation
             },
             rpc_users: rpc_users(settings.rpc_auth.as_deref().unwrap_or_default())?,
@@ -136,6 +143,7 @@ mod tests {
     use std::path::Path;
 
     use clap::Parser;
+    use quarry_core::consensus::ChainSpec;
 
     use super::*;
     use crate::cli::args::{Args, Command};
@@ -165,6 +173,69 @@ mod tests {
         };
         assert!(looks("dev", &[]) && !looks("dev", &["--no-mdns"]));
         assert!(!looks("regtest", &[]) && looks("regtest", &["--no-mdns=false"]));
+    }
+
+    /// Returns the limit on a node of `spec` that has joined a paced inviter, and whether it mines.
+    fn after_a_paced_join(
+        spec: &ChainSpec,
+        file: &str,
+        flags: &[&str],
+    ) -> (Option<GuestMining>, bool) {
+        let datadir = tempfile::tempdir().expect("create a directory");
+        let chain = datadir.path().join("spec.toml");
+        std::fs::write(&chain, spec.to_toml()).expect("write the spec");
+        std::fs::write(datadir.path().join("quarry.toml"), file).expect("write the settings");
+        let context = context(datadir.path(), chain.to_str().expect("valid UTF-8"), flags);
+        let stored = context.selected.network(spec);
+        stored.create().expect("create a directory");
+        let joined = "no-mine = true\npeer = [\"127.0.0.1:7667\"]\n";
+        std::fs::write(stored.joined_file(), joined).expect("write the file");
+        let plan = Plan::new(&context).expect("valid settings");
+        (plan.config.guest, plan.payout.expect("a payout").is_some())
+    }
+
+    #[test]
+    fn only_the_command_line_makes_a_guest_mine() {
+        use GuestMining::{Off, Rate, Share};
+        let team = ChainSpec {
+            name: "team".into(),
+            ..ChainSpec::dev()
+        };
+        let address = "1BoatSLRHtKNngkdXEeobR76b53LETtpyT";
+        let limits =
+            format!("threads = 1\nhash-rate = '1M'\nno-mine = false\nmining-address = '{address}'");
+        for file in ["", &limits] {
+            for (flags, expected) in [
+                (&[][..], (Some(Off), false)),
+                (&["--no-mine"], (Some(Off), false)),
+                (&["--ephemeral"], (Some(Off), false)),
+                (&["--stratum-listen"], (Some(Off), false)),
+                (&["--mining-address", address], (Some(Share), true)),
+                (&["--threads=1"], (Some(Share), true)),
+                (&["--cpu-share=0.5"], (Some(Share), true)),
+                (&["--miner-nice=5"], (Some(Share), true)),
+                (&["--miner-kernel=portable"], (Some(Share), true)),
+                (&["--threads=1", "--no-mine"], (Some(Share), false)),
+                (&["--threads=1", "--hash-rate=5k"], (Some(Rate), true)),
+                (&["--hash-rate=0"], (None, true)),
+                (&["--no-mine=false"], (None, true)),
+            ] {
+                assert_eq!(
+                    after_a_paced_join(&team, file, flags),
+                    expected,
+                    "{flags:?} {file}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn built_in_networks_have_no_guests() {
+        assert_eq!(after_a_paced_join(&ChainSpec::dev(), "", &[]), (None, true));
+        assert_eq!(
+            after_a_paced_join(&ChainSpec::regtest(), "", &[]),
+            (None, false)
+        );
     }
 
     /// Unthrottled mining on regtest would halve the block subsidy to zero within seconds.

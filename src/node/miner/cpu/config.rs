@@ -10,6 +10,8 @@ use serde::{Deserialize, Deserializer, de};
 
 use quarry_core::sha256d::Kernel;
 
+use super::guest::GuestMining;
+
 /// Maximum number of mining threads, more than any CPU runs in parallel. Without a limit, a
 /// mistyped count could exhaust the address space or the OS process table.
 pub(crate) const MAX_THREADS: u16 = 1024;
@@ -33,7 +35,7 @@ pub struct CpuShare(NonZeroU16);
 pub struct Niceness(u8);
 
 /// The rate of a paced miner in hashes per second. A rate of 0 pauses it.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
 pub struct HashRate(f64);
 
 /// An invalid miner setting.
@@ -142,6 +144,14 @@ impl Default for Niceness {
 }
 
 impl HashRate {
+    pub(super) const ZERO: Self = Self(0.0);
+    pub(super) const MAX: Self = Self(MAX_HASH_RATE);
+
+    /// Returns the valid rate that is nearest to `per_second`.
+    pub(super) const fn saturating(per_second: f64) -> Self {
+        Self(per_second.clamp(0.0, MAX_HASH_RATE))
+    }
+
     /// Returns the rate in hashes per second.
     pub const fn get(self) -> f64 {
         self.0
@@ -266,6 +276,8 @@ pub struct MinerConfig {
     /// Whether mining starts immediately or waits for
     /// [`MinerHandle::set_enabled`](super::MinerHandle::set_enabled).
     pub enabled: bool,
+    /// The limit on a guest of a paced network. Other nodes have none.
+    pub guest: Option<GuestMining>,
 }
 
 #[cfg(test)]

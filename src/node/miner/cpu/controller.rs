@@ -22,11 +22,12 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
 use super::config::{HashRate, MinerConfig};
+use super::guest::{GuestMining, guest_share};
 use super::handle::MinerHandle;
 use super::hash_rate::HashRateAverage;
 use super::shared_work::SharedWork;
 use super::workers::{self, Report};
-use crate::chain::{BlockAccepted, ChainHandle, Clock};
+use crate::chain::{BlockAccepted, ChainHandle, ChainReader, Clock};
 use crate::mempool::MempoolHandle;
 use crate::miner::template::Template;
 use crate::miner::template_updater::{Miners, TemplateUpdater};
@@ -120,8 +121,11 @@ pub fn spawn(
     let regtest = handle.regtest(&chain, &mempool);
     let threads = MiningThreads {
         shared: Arc::clone(&shared),
+        chain: chain.reader().clone(),
         payout: config.payout,
+        guest: config.guest,
     };
+    threads.update_share();
     let controller = Controller {
         tip_changes: chain.events().tip_changes(),
         templates: TemplateUpdater::new(threads, chain.reader().clone(), mempool, clock),
@@ -162,7 +166,19 @@ pub fn spawn(
 
 struct MiningThreads {
     shared: Arc<SharedWork>,
+    chain: ChainReader,
     payout: Option<PubkeyHash>,
+    guest: Option<GuestMining>,
+}
+
+impl MiningThreads {
+    /// Adjusts a guest's share to the difficulty at the tip.
+    fn update_share(&self) {
+        if self.guest == Some(GuestMining::Share) {
+            let share = guest_share(self.chain.spec(), &self.chain.parent_context());
+            self.shared.set_share(share);
+        }
+    }
 }
 
 impl Miners for MiningThreads {
@@ -186,6 +202,7 @@ impl Miners for MiningThreads {
     }
 
     fn publish(&self, template: Arc<Template>, _is_urgent: bool) {
+        self.update_share();
         self.shared.publish(template);
     }
 

@@ -9,6 +9,7 @@ use quarry_core::primitives::PubkeyHash;
 use tokio::sync::Notify;
 
 use super::config::{HashRate, MinerConfig};
+use super::guest::GuestMining;
 use super::shared_work::SharedWork;
 use crate::chain::ChainHandle;
 use crate::mempool::MempoolHandle;
@@ -86,8 +87,9 @@ impl MinerHandle {
     }
 
     /// Paces the miner at `rate` on one thread; a rate of 0 pauses it. `None` removes pacing.
+    /// Neither lifts a guest above its share.
     pub(crate) fn set_hash_rate(&self, rate: Option<HashRate>) {
-        self.shared.set_pace(rate);
+        self.shared.request_rate(rate);
         self.wake.notify_one();
     }
 
@@ -107,6 +109,16 @@ impl MinerHandle {
     /// Returns the rate at which the miner is paced, if it is.
     pub(crate) fn target_hash_rate(&self) -> Option<HashRate> {
         self.shared.pace()
+    }
+
+    /// Returns the rate of [`Self::set_hash_rate`]. A guest may be paced at a lower one.
+    pub(crate) fn requested_hash_rate(&self) -> Option<HashRate> {
+        self.shared.requested_rate()
+    }
+
+    /// Returns the limit on this node as a guest of a paced network.
+    pub(crate) const fn guest(&self) -> Option<GuestMining> {
+        self.config.guest
     }
 
     /// Returns false while a paced miner falls clearly behind its rate.

@@ -9,6 +9,7 @@
 //! | `shared_work` | the current template and statistics, shared by all threads |
 //! | `duty_cycle` | a thread's chunk size, sleep schedule and nonce position |
 //! | `schedule` | when each hash of a paced miner is due |
+//! | `guest`, `throttle` | the limit on a guest of a paced network; its use for blocks on demand |
 //! | `hash_rate` | moving average of the hash rate |
 //! | `benchmark`, `latency` | measurement of kernel hash rates and thread reaction times |
 
@@ -16,6 +17,7 @@ mod benchmark;
 mod config;
 mod controller;
 mod duty_cycle;
+mod guest;
 mod handle;
 mod hash_rate;
 mod latency;
@@ -23,6 +25,7 @@ mod schedule;
 mod shared_work;
 #[cfg(test)]
 mod tests;
+mod throttle;
 mod workers;
 
 pub use benchmark::{KernelSpeed, TimeBase, measure_kernels};
@@ -32,6 +35,9 @@ pub(crate) use config::{HashRate, MinerConfigError};
 pub(crate) use controller::MinerError;
 pub use controller::{MinerTask, spawn};
 pub(super) use duty_cycle::{ChunkSize, NonceCursor};
+pub(crate) use guest::guest_share;
+pub use guest::{GuestDoesNotMine, GuestMining};
 pub use handle::MinerHandle;
 pub(crate) use handle::MinerStatus;
 pub use latency::{LatencyStats, measure_latency};
+pub(crate) use throttle::Throttle;

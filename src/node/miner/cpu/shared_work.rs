@@ -24,15 +24,28 @@ enum Assignment {
 struct State {
     assignment: Assignment,
     enabled: bool,
-    /// If set, only the paced thread mines. Otherwise only the other threads do.
-    pace: Option<HashRate>,
+    /// The rate that the user has set.
+    requested: Option<HashRate>,
+    /// The highest rate of a guest that keeps to its share.
+    share: Option<HashRate>,
+    /// Number of calls that use a guest's rate to generate blocks on demand.
+    generators: usize,
     schedule: Schedule,
 }
 
 impl State {
+    /// If there is a pace, only the paced thread mines. Otherwise only the other threads do.
+    fn pace(&self) -> Option<HashRate> {
+        match (self.requested, self.share) {
+            _ if self.generators > 0 => Some(HashRate::ZERO),
+            (Some(requested), Some(share)) if requested > share => Some(share),
+            (requested, share) => requested.or(share),
+        }
+    }
+
     /// Hashes per second that the paced thread must make.
     fn paced_rate(&self) -> f64 {
-        let pace = self.pace.filter(|_| self.enabled);
+        let pace = self.pace().filter(|_| self.enabled);
         pace.map_or(0.0, HashRate::get)
     }
 
@@ -77,7 +90,9 @@ impl SharedWork {
             state: Mutex::new(State {
                 assignment: Assignment::Idle,
                 enabled,
-                pace: None,
+                requested: None,
+                share: None,
+                generators: 0,
                 schedule: Schedule::new(Instant::now()),
             }),
             changed: Condvar::new(),
@@ -103,7 +118,7 @@ impl SharedWork {
     fn advance_generation(&self, mut state: MutexGuard<'_, State>) {
         state.schedule.rewind(Instant::now());
         self.generation.fetch_add(1, Ordering::Release);
-        if state.pace.is_none() || matches!(state.assignment, Assignment::Stop) {
+        if state.pace().is_none() || matches!(state.assignment, Assignment::Stop) {
             self.pacing_ended.notify_all();
         }
         drop(state);
@@ -129,30 +144,58 @@ impl SharedWork {
         if !enabled {
             state.update_schedule();
             self.withdraw(state);
-        } else if state.pace.is_some() {
+        } else if state.pace().is_some() {
             state.update_schedule();
             self.advance_generation(state);
         }
     }
 
-    /// Paces mining at `pace`, or removes pacing.
-    pub(super) fn set_pace(&self, pace: Option<HashRate>) {
+    /// Applies a change that may affect the pace.
+    fn change_pace(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.state();
-        if state.pace != pace {
-            state.pace = pace;
+        let before = state.pace();
+        change(&mut state);
+        if state.pace() != before {
             state.update_schedule();
             self.advance_generation(state);
         }
+    }
+
+    /// Sets or removes the user's rate.
+    pub(super) fn request_rate(&self, rate: Option<HashRate>) {
+        self.change_pace(|state| state.requested = rate);
+    }
+
+    pub(super) fn requested_rate(&self) -> Option<HashRate> {
+        self.state().requested
+    }
+
+    /// Keeps the pace at or below `share`, whatever the user requests.
+    pub(super) fn set_share(&self, share: HashRate) {
+        self.change_pace(|state| state.share = Some(share));
+    }
+
+    /// Pauses mining until the matching call of [`Self::remove_generator`].
+    pub(super) fn add_generator(&self) {
+        self.change_pace(|state| state.generators += 1);
+    }
+
+    pub(super) fn remove_generator(&self) {
+        self.change_pace(|state| state.generators -= 1);
+    }
+
+    pub(super) fn generators(&self) -> usize {
+        self.state().generators
     }
 
     pub(super) fn pace(&self) -> Option<HashRate> {
-        self.state().pace
+        self.state().pace()
     }
 
     /// Returns whether mining is enabled and not paused by a rate of 0.
     pub(super) fn wants_work(&self) -> bool {
         let state = self.state();
-        state.enabled && state.pace.is_none_or(|pace| pace.get() > 0.0)
+        state.enabled && state.pace().is_none_or(|pace| pace.get() > 0.0)
     }
 
     pub(super) fn keeps_rate(&self) -> bool {
@@ -250,7 +293,7 @@ impl SharedWork {
             // The generation is incremented under this lock, so the value read here matches the
             // assignment.
             let generation = self.generation.load(Ordering::Acquire);
-            let (is_wanted, wakeup) = match (is_paced, state.pace) {
+            let (is_wanted, wakeup) = match (is_paced, state.pace()) {
                 (true, _) => (state.paced_rate() > 0.0, &self.changed),
                 (false, None) => (true, &self.changed),
                 (false, Some(_)) => (false, &self.pacing_ended),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use quarry_core::consensus::{ChainSpec, ParentContext};
+use quarry_core::consensus::{ChainSpec, ParentContext, Retarget};
 use quarry_core::os::threads::BACKGROUND_NICENESS;
 use quarry_core::primitives::{BlockHash, PubkeyHash};
 
@@ -14,7 +14,8 @@ use crate::miner::testing::{
     Node, config, join, mine, paid, sleep_briefly, unminable, unminable_with_tx, wait_until,
 };
 use crate::miner::{
-    CpuShare, MinerConfig, MinerError, MinerHandle, MinerTask, Niceness, build_template_blocking,
+    CpuShare, GuestMining, MinerConfig, MinerError, MinerHandle, MinerTask, Niceness,
+    build_template_blocking, guest_share,
 };
 
 #[test]
@@ -320,6 +321,39 @@ fn paced(node: &Node, config: MinerConfig, rate: &str) -> (MinerHandle, MinerTas
     miner.set_hash_rate(Some(rate.parse().unwrap()));
     miner.set_enabled(true);
     (miner, task)
+}
+
+#[test]
+fn guest_share_follows_the_difficulty_and_limits_the_requested_rate() {
+    let node = Node::with_spec(ChainSpec {
+        name: "unit".into(),
+        retarget: Retarget::Exponential {
+            half_life: 6000,
+            stall_after: 7200,
+            stall_doubling: 600,
+        },
+        ..ChainSpec::regtest()
+    });
+    let chain = node.chain.reader();
+    let share = || Some(guest_share(chain.spec(), &chain.parent_context()));
+    let config = MinerConfig {
+        guest: Some(GuestMining::Share),
+        ..paid(1)
+    };
+    let (miner, task) = paced(&node, config, "1M");
+    let first_share = share();
+    assert_eq!(miner.target_hash_rate(), first_share);
+
+    node.generate(30);
+    assert!(share() > first_share);
+    wait_until("the new share", || miner.target_hash_rate() == share());
+    miner.set_hash_rate(None);
+    assert_eq!(miner.target_hash_rate(), share());
+    let paused = "0".parse().ok();
+    miner.set_hash_rate(paused);
+    assert_eq!(miner.target_hash_rate(), paused);
+    miner.stop();
+    join(task).unwrap();
 }
 
 // A loaded machine can only lower the number of hashes, so the bounds do not depend on timing.

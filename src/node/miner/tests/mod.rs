@@ -1,6 +1,7 @@
 //! Tests of templates and block generation against a real chain and mempool.
 
 mod full_blocks;
+mod guest;
 mod template;
 
 use std::sync::Arc;

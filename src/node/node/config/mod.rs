@@ -1,5 +1,6 @@
 //! Node configuration: the resolved [`Config`], the settings it is built from, and port selection.
 
+pub(super) mod mining_request;
 pub(super) mod ports;
 pub(super) mod settings;
 pub(super) mod small_file;
@@ -15,7 +16,7 @@ use quarry_core::primitives::{Amount, PubkeyHash, Work};
 use settings::NodeSettings;
 
 use crate::explorer::{BroadcastPolicy, CorsOrigin};
-use crate::miner::{AutoMining, CpuShare, HashRate, Kernel, Niceness, ThreadCount};
+use crate::miner::{AutoMining, CpuShare, GuestMining, HashRate, Kernel, Niceness, ThreadCount};
 use crate::network::{self, Controls, Installation};
 use crate::node::datadir::{DataDir, NetworkDir};
 use crate::rpc::RpcUser;
@@ -77,6 +78,8 @@ pub struct Config {
     pub stratum: Option<StratumSettings>,
     /// The hash rate to which the CPU miner is paced. `None` mines as fast as possible.
     pub hash_rate: Option<HashRate>,
+    /// The limit on a guest of a paced network.
+    pub guest: Option<GuestMining>,
     /// When the node mines blocks by itself, apart from the CPU miner.
     pub auto_mining: AutoMining,
     /// The allowed peers and link shapes with which the network starts.
@@ -102,8 +105,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Applies the defaults to `settings`. The caller sets `mine_to`, `stratum` and `rpc_users`,
-    /// because resolving them can fail or needs the wallet.
+    /// Applies the defaults to `settings`. The caller sets `mine_to`, `guest`, `stratum` and
+    /// `rpc_users`, because resolving them can fail or needs the wallet.
     pub fn new(datadir: DataDir, spec: ChainSpec, settings: NodeSettings) -> Self {
         Self {
             // mDNS is off by default on regtest, so that a test does not reorganise to the longer
@@ -143,6 +146,7 @@ impl Config {
             rpc_password: settings.rpc_password,
             mining_address: settings.mining_address,
             mine_to: None,
+            guest: None,
             stratum: None,
             rpc_users: Vec::new(),
         }

@@ -15,6 +15,7 @@ use quarry_core::util::input;
 use serde::Deserialize;
 use toml::de::DeTable;
 
+use super::mining_request::MiningRequest;
 use super::ports::ListenAt;
 use super::small_file::read_small_file;
 use super::values::{
@@ -41,6 +42,11 @@ const GLOBAL_KEYS: [&str; 3] = ["chain", "log-level", "log-format"];
 #[derive(Debug, Clone, Default, Deserialize, Args)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct NodeSettings {
+    /// What the mining flags ask for. This field comes first, because clap removes each flag from
+    /// its matches when it fills that flag's field.
+    #[command(flatten)]
+    #[serde(skip)]
+    pub mining_request: MiningRequest,
     /// `dev`, `regtest` or the path of a chain spec. This flag and the two log flags are global, so
     /// the CLI defines them.
     #[arg(skip)]
@@ -58,7 +64,7 @@ pub struct NodeSettings {
         visible_alias = "address")]
     pub mining_address: Option<String>,
     /// Do not mine [default on regtest, unless --threads, --hash-rate or --mining-address is given,
-    /// and after joining a paced network, unless one of the first two is]
+    /// and for a guest of a paced network, unless the command line has a mining flag]
     #[arg(long, help_heading = MINING, env = "QUARRY_NO_MINE", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
     pub no_mine: Option<bool>,
@@ -290,10 +296,11 @@ impl NodeSettings {
         Ok(settings)
     }
 
-    /// Fills the unset fields of `self` from `other`.
+    /// Fills the unset fields of `self` from `other`, which is not the command line.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self {
+            mining_request: self.mining_request,
             chain: self.chain.or(other.chain),
             log_level: self.log_level.or(other.log_level),
             log_format: self.log_format.or(other.log_format),

@@ -254,6 +254,11 @@ impl NetworkDir {
         self.0.join(".cookie")
     }
 
+    /// Returns the path of the settings that `up` remembers for this network.
+    pub fn joined_file(&self) -> PathBuf {
+        self.0.join("joined.toml")
+    }
+
     /// Returns the path of a detached node's log.
     pub fn log_file(&self) -> PathBuf {
         self.0.join("node.log")

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::chain::PreparedBlock;
 use crate::miner::{
-    Dating, GenerateError, GenerateOptions, generate_block_blocking, generate_blocking,
+    Dating, GenerateError, GenerateOptions, Throttle, generate_block_throttled, generate_throttled,
 };
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code};
@@ -58,7 +58,8 @@ pub(crate) static METHODS: &[Method] = &[
             )
             .with_default("true"),
         ],
-        description: "Mines a block with exactly the given transactions, on one thread.",
+        description: "Mines a block with exactly the given transactions, on one thread. Quarry: a \
+            guest of a paced network fails or keeps its rate.",
         result: "{\"hash\": \"hex\", \"hex\"?: \"hex\" (the block, if submit is false)} (object)",
         run: generateblock,
     },
@@ -74,7 +75,8 @@ pub(crate) static METHODS: &[Method] = &[
             MAXTRIES,
             MORE,
         ],
-        description: "Mines blocks to an address immediately, on one thread.",
+        description: "Mines blocks to an address immediately, on one thread. Quarry: a guest of a \
+            paced network fails or keeps its rate.",
         result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if \
             mining stopped early",
         run: generatetoaddress,
@@ -92,7 +94,8 @@ pub(crate) static METHODS: &[Method] = &[
             MAXTRIES,
             MORE,
         ],
-        description: "Mines blocks to a descriptor immediately, on one thread.",
+        description: "Mines blocks to a descriptor immediately, on one thread. Quarry: a guest of a \
+            paced network fails or keeps its rate.",
         result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if \
             mining stopped early",
         run: generatetodescriptor,
@@ -132,11 +135,27 @@ fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
         dating: dating(context),
         ..GenerateOptions::new(payout, count)
     };
+    let throttle = throttle(context)?;
     let found = until_cancelled(call, |cancel| {
         let mempool = Some(&context.mempool);
-        generate_blocking(&context.chain, mempool, &wanted, &context.clock, cancel)
+        generate_throttled(
+            &context.chain,
+            mempool,
+            &wanted,
+            &context.clock,
+            cancel,
+            throttle,
+        )
     })?;
     Ok(json!(found))
+}
+
+/// Returns the limit on a guest of a paced network. Fails for a guest that does not mine.
+fn throttle(context: &RpcContext) -> Result<Option<Throttle<'_>>, RpcError> {
+    let Some(miner) = &context.miner else {
+        return Ok(None);
+    };
+    Throttle::of(miner).map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))
 }
 
 /// Blocks are backdated only on the real clock.
@@ -167,8 +186,16 @@ fn generateblock(call: &Call<'_>) -> RpcResult {
         .map(|text| transaction(call, text))
         .collect::<Result<_, _>>()?;
     let context = call.context;
+    let throttle = throttle(context)?;
     let block = until_cancelled(call, |cancel| {
-        generate_block_blocking(&context.chain, transactions, payout, &context.clock, cancel)
+        generate_block_throttled(
+            &context.chain,
+            transactions,
+            payout,
+            &context.clock,
+            cancel,
+            throttle,
+        )
     })?;
     let hash = block.hash();
     if !submit {

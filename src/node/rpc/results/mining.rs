@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Number;
 
 use super::fields::{DecimalAmount, nullable};
+use crate::miner::GuestMining;
 
 /// The result of `getmininginfo`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -55,6 +56,9 @@ pub struct GetMiningStatus {
     #[serde(deserialize_with = "nullable")]
     pub target_hashrate: Option<f64>,
     pub keeps_rate: bool,
+    /// Absent unless the node is limited as a guest of a paced network.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub guest: Option<GuestMining>,
 }
 
 /// The result of `generateblock`.

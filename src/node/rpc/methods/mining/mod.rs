@@ -7,12 +7,13 @@ use block_template::getblocktemplate;
 use hash_rate::{HASH_RATE_BLOCKS, hash_rate};
 use quarry_core::consensus::{RuleError, required_bits};
 use quarry_core::primitives::{Amount, Block, BlockHeader, Decode, Reader};
+use quarry_core::util::format;
 use serde::Deserialize;
 use serde_json::{Number, Value, json};
 
 use super::network::warnings;
 use crate::chain::{BlockAccepted, PreparedBlock, SubmitError};
-use crate::miner::{CoinbaseReserve, HashRate, WorkerInfo};
+use crate::miner::{CoinbaseReserve, GuestMining, HashRate, MinerHandle, WorkerInfo, guest_share};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::core_types;
 use crate::rpc::json::core_types::difficulty;
@@ -57,9 +58,10 @@ pub(crate) static METHODS: &[Method] = &[
         description: "Quarry: returns the status of the built-in CPU miner.",
         result: "{\"running\": true|false, \"threads\": n, \"hashrate\": n, \"blocks_found\": \
             n, \"stale_blocks\": n, \"expected_seconds\": n|null (mean time to find a block), \
-            \"address\": \"str\"|null, \"target_hashrate\": n|null (the rate set by \
-            sethashrate), \"keeps_rate\": true|false (false while the miner falls clearly \
-            behind that rate)} (object)",
+            \"address\": \"str\"|null, \"target_hashrate\": n|null (the rate at which the miner \
+            is paced), \"keeps_rate\": true|false (false while the miner falls clearly \
+            behind that rate), \"guest\"?: \"str\" (the limit on a guest of a paced network: off, \
+            share or rate)} (object)",
         run: getminingstatus,
     },
     Method {
@@ -84,7 +86,8 @@ pub(crate) static METHODS: &[Method] = &[
         .with_example("250000")],
         description: "Quarry: paces the CPU miner, so that the mean time to a block is the \
             block's work divided by the rate. A pause returns once the miner's last block has \
-            been submitted.",
+            been submitted. A guest that keeps to its share of a paced network rejects a higher \
+            rate, and null returns it to that share.",
         result: "null",
         run: sethashrate,
     },
@@ -177,6 +180,7 @@ fn sethashrate(call: &Call<'_>) -> RpcResult {
     }
     let rate = call.args.any("rate").map(HashRate::deserialize).transpose();
     let rate = rate.map_err(|error| RpcError::invalid_parameter(format!("rate: {error}")))?;
+    check_guest_limit(call, rate)?;
     let miner = call.context.miner.as_ref();
     let Some(miner) = miner.filter(|miner| miner.status().payout.is_some()) else {
         let message = "The CPU miner is off; restart the node with --hash-rate 0";
@@ -185,6 +189,21 @@ fn sethashrate(call: &Call<'_>) -> RpcResult {
     miner.set_hash_rate(rate);
     miner.wait_for_pause();
     Ok(Value::Null)
+}
+
+/// Rejects a rate at which a guest of a paced network would not mine.
+fn check_guest_limit(call: &Call<'_>, rate: Option<HashRate>) -> Result<(), RpcError> {
+    let share = guest_share(call.context.spec(), &call.context.reader().parent_context());
+    let message = match call.context.miner.as_ref().and_then(MinerHandle::guest) {
+        Some(GuestMining::Off) => GuestMining::Off.describe().to_owned(),
+        Some(GuestMining::Share) if rate.is_some_and(|rate| rate > share) => format!(
+            "{}, which is now {}; for a higher rate, restart the node with --hash-rate",
+            GuestMining::Share.describe(),
+            format::hash_rate(share.get())
+        ),
+        Some(GuestMining::Share | GuestMining::Rate) | None => return Ok(()),
+    };
+    Err(RpcError::new(code::MISC_ERROR, message))
 }
 
 fn miner_status(call: &Call<'_>) -> GetMiningStatus {
@@ -199,6 +218,7 @@ fn miner_status(call: &Call<'_>) -> GetMiningStatus {
             address: None,
             target_hashrate: None,
             keeps_rate: true,
+            guest: None,
         };
     };
     let status = miner.status();
@@ -212,6 +232,7 @@ fn miner_status(call: &Call<'_>) -> GetMiningStatus {
         address: status.payout.map(|payout| call.context.address(payout)),
         target_hashrate: miner.target_hash_rate().map(HashRate::get),
         keeps_rate: miner.keeps_rate(),
+        guest: miner.guest(),
     }
 }
 

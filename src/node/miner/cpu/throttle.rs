@@ -1,0 +1,189 @@
+//! Limits the hash rate with which a guest generates blocks on demand.
+//!
+//! The guest has one rate in total. The CPU miner pauses while any call generates blocks, and
+//! concurrent calls divide the rate equally.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use quarry_core::primitives::BlockHeader;
+use quarry_core::sha256d::{HASHES_PER_NONCE, NonceRange, NonceScanner};
+
+use super::config::HashRate;
+use super::guest::{GuestDoesNotMine, GuestMining, guest_share};
+use super::handle::MinerHandle;
+use crate::chain::ChainReader;
+
+/// The pause in which hashes fall due. It also delays the reaction to a new tip or a cancellation.
+const PAUSE: Duration = Duration::from_millis(20);
+/// How long a hash stays due. If this is too short, ordinary delays lower the rate. If it is too long,
+/// a stall is followed by a burst of blocks.
+const MAX_LAG: Duration = Duration::from_secs(1);
+
+/// The hash rate limit of one call that generates blocks.
+pub(crate) struct Throttle<'a> {
+    miner: &'a MinerHandle,
+    allowance: Allowance,
+}
+
+impl<'a> Throttle<'a> {
+    /// Returns the limit for a call on the node of `miner`, or `None` if that node has no limit.
+    pub(crate) fn of(miner: &'a MinerHandle) -> Result<Option<Self>, GuestDoesNotMine> {
+        match miner.guest() {
+            None => Ok(None),
+            Some(GuestMining::Off) => Err(GuestDoesNotMine),
+            Some(GuestMining::Share | GuestMining::Rate) => {
+                miner.shared.add_generator();
+                miner.wake.notify_one();
+                let allowance = Allowance::new(Instant::now());
+                Ok(Some(Self { miner, allowance }))
+            }
+        }
+    }
+
+    /// Hashes per second for this call.
+    fn rate(&self, chain: &ChainReader) -> f64 {
+        let share = guest_share(chain.spec(), &chain.parent_context()).get();
+        let total = if self.miner.guest() == Some(GuestMining::Rate) {
+            let requested = self.miner.requested_hash_rate().unwrap_or(HashRate::MAX);
+            // A paused miner must not make the call wait for ever.
+            requested.get().max(share)
+        } else {
+            share
+        };
+        total / self.miner.shared.generators() as f64
+    }
+
+    /// Scans as much of `range` as is due, which may be nothing. Returns the number of nonces tried,
+    /// and any solution.
+    pub(crate) fn scan(
+        &mut self,
+        scanner: &NonceScanner,
+        range: NonceRange,
+        chain: &ChainReader,
+    ) -> (u32, Option<BlockHeader>) {
+        let wanted = u64::from(range.count) * HASHES_PER_NONCE;
+        if self.allowance.due() < wanted {
+            sleep(PAUSE);
+        }
+        self.allowance.accrue(self.rate(chain), Instant::now());
+        let due = self.allowance.due().min(wanted);
+        if due == 0 {
+            return (0, None);
+        }
+        let count = u32::try_from(due.div_ceil(HASHES_PER_NONCE)).unwrap_or(range.count);
+        let range = NonceRange { count, ..range };
+        // Only a part of the last nonce's hashes may be due.
+        match scanner.first(range).filter(|(hashes, _)| *hashes <= due) {
+            Some((hashes, header)) => {
+                self.allowance.spend(hashes);
+                (range.tried(Some(&header)), Some(header))
+            }
+            None => {
+                self.allowance.spend(due);
+                (count, None)
+            }
+        }
+    }
+}
+
+impl Drop for Throttle<'_> {
+    fn drop(&mut self) {
+        self.miner.shared.remove_generator();
+        self.miner.wake.notify_one();
+    }
+}
+
+/// The hashes that are due. It starts empty, so that many short calls get no more than one long call.
+struct Allowance {
+    hashes: f64,
+    updated: Instant,
+}
+
+impl Allowance {
+    const fn new(now: Instant) -> Self {
+        Self {
+            hashes: 0.0,
+            updated: now,
+        }
+    }
+
+    /// Adds the hashes that have fallen due at `rate` since the last call.
+    fn accrue(&mut self, rate: f64, now: Instant) {
+        let elapsed = now.saturating_duration_since(self.updated);
+        // A rate below one hash per second must also reach a whole hash.
+        let most = 1.0 + rate * MAX_LAG.as_secs_f64();
+        self.hashes = (self.hashes + rate * elapsed.as_secs_f64()).min(most);
+        self.updated = now;
+    }
+
+    const fn due(&self) -> u64 {
+        self.hashes as u64
+    }
+
+    fn spend(&mut self, hashes: u64) {
+        self.hashes -= hashes as f64;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::miner::MinerConfig;
+    use crate::miner::testing::{Node, config, join, mine};
+
+    #[test]
+    fn allowance_yields_the_rate_even_below_one_hash_per_second() {
+        for (rate, expected) in [(0.25, 25), (8.0, 800), (10_240.0, 1_024_000)] {
+            let mut now = Instant::now();
+            let mut allowance = Allowance::new(now);
+            let mut total = 0;
+            for _ in 0..800 {
+                now += Duration::from_millis(125);
+                allowance.accrue(rate, now);
+                total += allowance.due();
+                allowance.spend(allowance.due());
+            }
+            assert_eq!(total, expected);
+        }
+    }
+
+    #[test]
+    fn stall_is_not_followed_by_a_burst() {
+        let start = Instant::now();
+        let mut allowance = Allowance::new(start);
+        assert_eq!(allowance.due(), 0);
+        allowance.accrue(1000.0, start + Duration::from_secs(3600));
+        assert_eq!(allowance.due(), 1001);
+    }
+
+    #[test]
+    fn concurrent_calls_divide_the_rate_and_pause_the_cpu_miner() {
+        let node = Node::new();
+        let chain = node.chain.reader();
+        let share = guest_share(chain.spec(), &chain.parent_context()).get();
+        for (guest, requested, total) in [
+            (GuestMining::Share, "500", share),
+            (GuestMining::Rate, "500", 500.0),
+            (GuestMining::Rate, "0", share),
+        ] {
+            let config = MinerConfig {
+                guest: Some(guest),
+                ..config(1)
+            };
+            let (miner, task) = mine(&node, config);
+            miner.set_hash_rate(requested.parse().ok());
+            let before = miner.target_hash_rate();
+            let first = Throttle::of(&miner).unwrap().unwrap();
+            assert_eq!(first.rate(chain), total);
+            let second = Throttle::of(&miner).unwrap().unwrap();
+            assert_eq!([first.rate(chain), second.rate(chain)], [total / 2.0; 2]);
+            drop(first);
+            assert_eq!(miner.target_hash_rate(), Some(HashRate::ZERO));
+            drop(second);
+            assert_eq!(miner.target_hash_rate(), before);
+            miner.stop();
+            join(task).unwrap();
+        }
+    }
+}

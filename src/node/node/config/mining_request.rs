@@ -1,0 +1,62 @@
+//! What the command line itself says about mining.
+//!
+//! The settings file and the variables serve all networks, and may be much older than a join. Only a
+//! flag therefore asks a guest of a paced network to mine.
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+
+/// The IDs of the flags that configure the CPU miner without setting its rate.
+const MINER_FLAGS: [&str; 5] = [
+    "mining_address",
+    "threads",
+    "cpu_share",
+    "miner_nice",
+    "miner_kernel",
+];
+
+/// The strongest request for mining among the flags of [`NodeSettings`](super::settings::NodeSettings).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum MiningRequest {
+    /// No flag asks for mining.
+    #[default]
+    None,
+    /// A flag configures the miner, but gives no rate.
+    Plain,
+    /// `--hash-rate`.
+    Rate,
+    /// `--no-mine=false`.
+    Unlimited,
+}
+
+impl FromArgMatches for MiningRequest {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let is_flag = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
+        let request = if is_flag("no_mine") && matches.get_one("no_mine") == Some(&false) {
+            Self::Unlimited
+        } else if is_flag("hash_rate") {
+            Self::Rate
+        } else if MINER_FLAGS.into_iter().any(is_flag) {
+            Self::Plain
+        } else {
+            Self::None
+        };
+        Ok(request)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+/// The request has no flag of its own.
+impl Args for MiningRequest {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}
