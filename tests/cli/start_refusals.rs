@@ -202,6 +202,10 @@ fn chain_cases() -> Vec<Case> {
         broken(": > mine/db/CURRENT", "CURRENT"),
         broken("rm mine/db/MANIFEST-*", "MANIFEST-"),
         broken("rm mine/db/*.sst", ".sst"),
+        broken(
+            "mkdir mine/snapshots; printf gone > mine/snapshots/.restoring",
+            "no snapshot named 'gone'",
+        ),
         broken("mkdir mine/db.rebuild", "reindex"),
         broken("mv mine/db mine/db.rebuild", "reindex"),
     ]

@@ -15,7 +15,7 @@ use super::datadir::open::{OpenError, check_unfinished};
 use super::fd_limit::FdLimit;
 use super::start_error::{StartError, system};
 use crate::network;
-use crate::rpc::CookieError;
+use crate::rpc::Cookie;
 
 /// Fails if a node would refuse to start with `config`. Blocking.
 ///
@@ -39,11 +39,12 @@ pub(super) fn refusals(config: &Config) -> Vec<StartError> {
     let results = [
         file_limit.map(drop).map_err(StartError::from),
         check_unfinished(&dir).map_err(StartError::from),
+        dir.check_restore(&config.spec).map_err(StartError::from),
         check_not_lost(&dir).map_err(StartError::from),
         config.password_user().map(drop).map_err(system("the RPC")),
         network::check_identity(&p2p.identity_file).map_err(StartError::from),
         network::check_config(&p2p).map_err(StartError::from),
-        check_cookie(&dir).map_err(StartError::from),
+        Cookie::check_path(dir.path()).map_err(StartError::from),
         check_node_file(&dir).map_err(system("node.json")),
     ];
     results.into_iter().filter_map(Result::err).collect()
@@ -84,15 +85,6 @@ fn check_not_lost(dir: &NetworkDir) -> Result<(), OpenError> {
         return Err(OpenError::LostDatabase(dir.database()));
     }
     Ok(())
-}
-
-fn check_cookie(dir: &NetworkDir) -> Result<(), CookieError> {
-    let path = dir.cookie_file();
-    match fs::symlink_metadata(&path) {
-        Ok(found) if found.is_symlink() => Err(CookieError::Symlink(path)),
-        Ok(found) if !found.is_file() => Err(CookieError::NotAFile(path)),
-        _ => Ok(()),
-    }
 }
 
 /// The node renames a new file to `node.json`, which replaces anything but a directory.

@@ -344,6 +344,14 @@ impl Snapshots {
         })
     }
 
+    /// Fails if a committed restore lacks its snapshot, or a part of it. Changes nothing.
+    pub(crate) fn check_pending(&self, spec: &ChainSpec) -> Result<()> {
+        if let Some((name, _)) = self.pending()? {
+            self.verify(&name, spec)?;
+        }
+        Ok(())
+    }
+
     /// Carries out the committed restore, if there is one.
     ///
     /// # Errors

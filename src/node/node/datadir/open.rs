@@ -12,6 +12,7 @@ use super::NetworkDir;
 use super::lock::Occupant;
 use crate::chain::{self, ChainError, ChainHandle, ChainOptions, ChainWriter};
 use crate::rpc::Client;
+use crate::snapshot::SnapshotError;
 use crate::storage::StorageError;
 
 /// How long a starting node waits for an offline command to release the database.
@@ -38,6 +39,9 @@ pub enum OpenError {
         /// The I/O error.
         source: io::Error,
     },
+    /// The restore of a snapshot was interrupted, and cannot be finished.
+    #[error("the restore of a snapshot is unfinished: {0}; fix that, or restore another snapshot")]
+    UnfinishedRestore(SnapshotError),
     /// A reindex is running or was interrupted.
     #[error("the reindex of {} is unfinished: resume it with `quarry reindex`, adding --salvage if it was started with that flag", .0.display())]
     UnfinishedReindex(PathBuf),

@@ -1,7 +1,6 @@
 //! Restores a snapshot while no node is running, and finishes a pending restore.
 
 use std::error::Error;
-use std::io;
 
 use quarry_core::consensus::ChainSpec;
 
@@ -43,15 +42,19 @@ impl NetworkDir {
         snapshots
             .lock()
             .and_then(finish)
-            .map_err(|error| match error {
-                SnapshotError::Storage(StorageError::InUse(_)) => in_use(self),
-                other => OpenError::Folder {
-                    path: self.database(),
-                    source: io::Error::other(format!(
-                        "the restore of a snapshot is unfinished: {other}; fix that, or restore \
-                         another snapshot"
-                    )),
-                },
-            })
+            .map_err(|error| self.unfinished_restore(error))
+    }
+
+    /// Fails if a pending restore cannot be finished from its snapshot. Changes nothing.
+    pub(in crate::node) fn check_restore(&self, spec: &ChainSpec) -> Result<(), OpenError> {
+        let checked = self.snapshots().check_pending(spec);
+        checked.map_err(|error| self.unfinished_restore(error))
+    }
+
+    fn unfinished_restore(&self, error: SnapshotError) -> OpenError {
+        match error {
+            SnapshotError::Storage(StorageError::InUse(_)) => in_use(self),
+            other => OpenError::UnfinishedRestore(other),
+        }
     }
 }

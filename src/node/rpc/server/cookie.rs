@@ -28,11 +28,9 @@ pub enum CookieError {
     /// The path is a directory, pipe or device.
     #[error("cookie file {} is not a regular file; remove it", .0.display())]
     NotAFile(PathBuf),
-    /// A file operation failed.
-    #[error("cannot {action} the cookie file {}: {source}", .path.display())]
+    /// The file cannot be written.
+    #[error("cannot write the cookie file {}: {source}", .path.display())]
     Io {
-        /// The operation, as a verb.
-        action: &'static str,
         /// Path of the cookie file.
         path: PathBuf,
         /// The underlying error.
@@ -68,25 +66,27 @@ impl Cookie {
     /// # Errors
     /// [`CookieError`]. Nothing is written if the path exists and is not a regular file.
     pub(crate) fn create(dir: &Path) -> Result<Self, CookieError> {
+        Self::check_path(dir)?;
         let path = dir.join(COOKIE_FILE);
-        let failed = |action, source| CookieError::Io {
-            action,
-            path: path.clone(),
-            source,
-        };
-        match fs::symlink_metadata(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(failed("inspect", error)),
-            Ok(found) if found.is_symlink() => return Err(CookieError::Symlink(path)),
-            Ok(found) if !found.is_file() => return Err(CookieError::NotAFile(path)),
-            Ok(_) => {}
-        }
         let mut secret = Zeroizing::new([0; 32]);
         getrandom::fill(&mut secret[..]).map_err(|error| CookieError::Random(error.to_string()))?;
         let text = Zeroizing::new(format!("{USER}:{}", hex::encode(&secret[..])));
         let written = write_atomic(&path, text.as_bytes(), Readers::Owner);
-        written.map_err(|error| failed("write", error))?;
-        Ok(Self { path, text })
+        match written {
+            Ok(()) => Ok(Self { path, text }),
+            Err(source) => Err(CookieError::Io { path, source }),
+        }
+    }
+
+    /// Fails if the cookie's path in `dir` has anything other than a regular file.
+    pub(crate) fn check_path(dir: &Path) -> Result<(), CookieError> {
+        let path = dir.join(COOKIE_FILE);
+        match fs::symlink_metadata(&path) {
+            Ok(found) if found.is_symlink() => Err(CookieError::Symlink(path)),
+            Ok(found) if !found.is_file() => Err(CookieError::NotAFile(path)),
+            // The write reports any other error.
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Reads a running node's cookie as `user:secret`.
