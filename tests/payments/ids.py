@@ -24,15 +24,20 @@ WALLET_SUFFIXES = ["", ".sent", ".history"]
 FORGET_IDS = "--forget-ids"
 # The number of blocks after which a new chain has a reward to spend.
 BLOCKS_TO_SPEND = {EASED: 2, REGTEST: 101}
+# The steps in which a third node has an outdated copy of the wallet.
+VISITS = ["visit_with_old_backup", "visit_with_phrase", "visit_with_old_directory"]
 
 
 def run(walk: Walk, seed: int, extra_steps: int) -> None:
     choices = random.Random(seed)
+    visits = itertools.cycle(VISITS)
     for chain, has_peer in itertools.product([REGTEST, EASED], [True, False]):
         name = f"ids-{chain}-{'peers' if has_peer else 'alone'}"
         walk.log.append(name)
         with closing(walk.network.separate(name, chain)) as network:
-            IdWalk(walk, network, choices, has_peer=has_peer).run(extra_steps)
+            # A visit retries every order, so a short walk has only one in each network.
+            chosen = VISITS if extra_steps else [next(visits)]
+            IdWalk(walk, network, choices, has_peer=has_peer).run(extra_steps, chosen)
 
 
 class IdWalk:
@@ -49,7 +54,7 @@ class IdWalk:
         # `check` reports these after any double payment, which may be their cause or their effect.
         self.errors: list[str] = []
 
-    def run(self, extra_steps: int) -> None:
+    def run(self, extra_steps: int, visits: list[str]) -> None:
         """Takes each kind of step once, and then random steps."""
         self.address = self.node.json(f"--wallet={self.name}", "create-wallet")["address"]
         for node in self.network.sides:
@@ -60,8 +65,8 @@ class IdWalk:
         kinds: list[Callable[[], None]] = [
             self.restore_snapshot, self.reset, self.restore_backup, self.restore_old_backup,
             self.move_backup, self.move_files, self.move_to_old_journal, self.move_over_loaded,
-            self.visit_with_old_backup, self.visit_with_phrase, self.visit_with_old_directory,
         ]  # fmt: skip
+        kinds += [getattr(self, name) for name in visits]
         # A snapshot comes first, because the wallet then has the coins to pay twice in one chain.
         first, *rest = kinds
         steps = [first, *self.random.sample(rest, len(rest))]
