@@ -14,14 +14,18 @@ use super::config::HashRate;
 const SHARE_DIVISOR: f64 = 20.0;
 
 /// The limit on a guest's CPU miner and on the blocks that it generates on demand.
+///
+/// With `Off`, the guest mines no block. With `Share`, it keeps to a twentieth of the network's rate, and
+/// with `Rate`, to the rate that its user has set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[allow(
+    missing_docs,
+    reason = "a documented variant loses its type in the schema"
+)]
 pub enum GuestMining {
-    /// The guest mines no block.
     Off,
-    /// The guest keeps to a twentieth of the network's rate.
     Share,
-    /// The guest keeps to the rate that its user has set.
     Rate,
 }
 
