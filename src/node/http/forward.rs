@@ -21,12 +21,13 @@ use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
+use super::linger;
 use super::locality::FORWARDED_FOR;
-use super::serve::{ACCEPT_PAUSE, HEADER_TIMEOUT, Stream, reject_connection, stream};
+use super::serve::{ACCEPT_PAUSE, HEADER_TIMEOUT, Stream, stream};
 
 /// Time that the server has to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Response sent, best effort, while the server cannot be reached.
+/// Response sent while the server cannot be reached.
 const UNAVAILABLE: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: 24\r\n\
 Connection: close\r\n\r\nthe node is not running\n";
@@ -50,7 +51,7 @@ pub async fn forward(
     // Clients retry, so an outage is logged only once.
     let is_reachable = Arc::new(AtomicBool::new(true));
     loop {
-        let (client, from) = match listener.accept().await {
+        let (mut client, from) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 log::warn!(%error, "cannot accept a connection");
@@ -67,14 +68,16 @@ pub async fn forward(
             match (connected, traffic) {
                 (Ok(server), Traffic::Bytes) => bytes(stream(client), stream(server)).await,
                 (Ok(server), Traffic::Http) => {
-                    requests(stream(client), stream(server), from.ip()).await;
+                    let mut client = stream(client);
+                    requests(&mut client, stream(server), from.ip()).await;
+                    linger::close(client).await;
                 }
                 (Err(error), _) => {
                     if was_reachable {
                         log::warn!(%error, "cannot forward connections");
                     }
-                    if traffic == Traffic::Http {
-                        reject_connection(client, UNAVAILABLE);
+                    if traffic == Traffic::Http && client.write_all(UNAVAILABLE).await.is_ok() {
+                        linger::close(client).await;
                     }
                 }
             }
@@ -98,7 +101,7 @@ async fn bytes(client: Stream, server: Stream) {
     }
 }
 
-async fn requests(client: Stream, server: Stream, from: IpAddr) {
+async fn requests(client: &mut Stream, server: Stream, from: IpAddr) {
     let sending = hyper::client::conn::http1::Builder::new();
     let handshake = sending.handshake(TokioIo::new(server)).await;
     let Ok((sender, upstream)) = handshake else {
@@ -189,6 +192,50 @@ mod tests {
         stream.read_to_string(&mut response).await.unwrap();
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
         assert!(head.contains(" 503 ") && head.contains(&format!("Length: {}", body.len())));
+    }
+
+    /// Sends a body that exceeds the sockets' buffers, and reads only then, as most clients do.
+    async fn response_to_large_request(server: SocketAddr) -> String {
+        let mut stream = TcpStream::connect(server).await.unwrap();
+        let large = request("keep-alive", &"x".repeat(16 << 20));
+        stream.write_all(large.as_bytes()).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        response
+    }
+
+    #[tokio::test]
+    async fn early_response_reaches_a_client_that_is_still_sending() {
+        let stop = CancellationToken::new();
+        let app = Router::new().route("/", post(async |body: String| body));
+        let start_server = async |connections| {
+            let (listener, address) = listen().await;
+            serve(
+                "test",
+                listener,
+                app.clone(),
+                Limits { connections },
+                stop.clone(),
+            );
+            address
+        };
+        let start_entrance = async |server: Option<SocketAddr>| {
+            let (listener, address) = listen().await;
+            let locate = move || server.ok_or_else(|| io::Error::other("down"));
+            tokio::spawn(forward(listener, Traffic::Http, locate));
+            address
+        };
+        let server = start_server(4).await;
+        for (address, status) in [
+            (start_entrance(None).await, "503"),
+            (start_server(0).await, "503"),
+            (server, "413"),
+            (start_entrance(Some(server)).await, "413"),
+        ] {
+            let response = response_to_large_request(address).await;
+            let expected = format!("HTTP/1.1 {status} ");
+            assert!(response.starts_with(&expected), "{response}");
+        }
     }
 
     #[tokio::test]

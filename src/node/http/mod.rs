@@ -16,6 +16,7 @@ mod compress;
 mod forward;
 mod host_policy;
 mod idle;
+mod linger;
 mod locality;
 mod metrics;
 mod parameters;

@@ -32,6 +32,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::compress::compress;
 use super::idle::{BusyBody, Connection, IdleList};
+use super::linger;
 
 /// Maximum size of the request line and headers, in bytes (Bitcoin Core's `MAX_HEADERS_SIZE`).
 /// Larger requests get status 431.
@@ -148,8 +149,8 @@ async fn accept(
             }
             accepted = listener.accept() => accepted,
         };
-        let stream = match accepted {
-            Ok((stream, _)) => stream,
+        let socket = match accepted {
+            Ok((socket, _)) => socket,
             Err(error) => {
                 log::warn!(server = name, %error, "cannot accept a connection");
                 sleep(ACCEPT_PAUSE).await;
@@ -157,7 +158,7 @@ async fn accept(
             }
         };
         if slots.available_permits() == 0 && !idle.evict_oldest() {
-            reject_connection(stream, BUSY);
+            reject_connection(socket, BUSY);
             continue;
         }
         // A slot is free now, or will be once the evicted connection's task has run.
@@ -165,10 +166,16 @@ async fn accept(
             break;
         };
         let idle = Arc::clone(&idle);
-        let connection = connection(stream, app.clone(), idle, header_bytes, cancel.clone());
+        let app = app.clone();
+        let cancel = cancel.clone();
         connections.spawn(async move {
-            connection.await;
+            let client = socket.peer_addr().ok();
+            let mut stream = stream(socket);
+            let end = connection(&mut stream, client, app, idle, header_bytes, cancel).await;
             drop(slot);
+            if end == End::Finished {
+                linger::close_in_background(stream);
+            }
         });
     }
     drop(listener);
@@ -183,9 +190,13 @@ async fn accept(
 /// the socket as writable.
 pub(crate) fn reject_connection(stream: TcpStream, response: &[u8]) {
     // The response fits in the empty send buffer, so the write does not block.
-    let _ = stream
-        .into_std()
-        .and_then(|mut stream| stream.write_all(response));
+    let write = |mut socket: std::net::TcpStream| {
+        socket.write_all(response)?;
+        TcpStream::from_std(socket)
+    };
+    if let Ok(stream) = stream.into_std().and_then(write) {
+        linger::close_in_background(stream);
+    }
 }
 
 /// Logs a panic in a connection task. Such a panic is a bug, but closes only that connection.
@@ -207,15 +218,24 @@ pub(super) fn stream(socket: TcpStream) -> Stream {
     Box::pin(stream)
 }
 
+/// How a connection has ended.
+#[derive(PartialEq, Eq)]
+enum End {
+    /// The last response may have come before the end of its request, as status 413 does.
+    Finished,
+    /// The server has evicted the connection, or is stopping.
+    Interrupted,
+}
+
 async fn connection(
-    socket: TcpStream,
+    stream: &mut Stream,
+    client: Option<SocketAddr>,
     app: Router,
     idle: Arc<IdleList>,
     header_bytes: usize,
     cancel: CancellationToken,
-) {
-    let client = socket.peer_addr().ok();
-    let io = TokioIo::new(stream(socket));
+) -> End {
+    let io = TokioIo::new(stream);
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())
@@ -258,12 +278,13 @@ async fn connection(
             if let Err(error) = result {
                 log::debug!(%error, "connection ended");
             }
-            return;
+            return End::Finished;
         }
-        () = close.cancelled() => return,
+        () = close.cancelled() => return End::Interrupted,
         () = cancel.cancelled() => connection.as_mut().graceful_shutdown(),
     }
     let _ = timeout(SHUTDOWN_GRACE, connection).await;
+    End::Interrupted
 }
 
 #[cfg(test)]
