@@ -7,7 +7,7 @@ use std::{fs, io, thread};
 use serde_json::{Value, json};
 use test_support::cli::{DataDir, Node, wait_until};
 
-use super::support::Lab;
+use super::support::{Lab, send};
 
 /// A chain with a fixed difficulty, named `lab`.
 const CHAIN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/lab.toml");
@@ -224,6 +224,28 @@ fn nodes_join_late_and_return_to_their_places_and_get_their_settings_back() {
     }
     assert_eq!(hosts[0].rpc("getlinks"), own_links);
     assert_eq!(hosts[2].rpc("getlinks"), json!([]));
+}
+
+#[test]
+fn replicas_get_the_numbers_in_their_names_in_any_order_of_arrival() {
+    let (mut hosts, datadir) = hosts::<4>();
+    for (number, host) in (1..).zip(&mut hosts) {
+        host.datadir
+            .set("QUARRY_NODE_NAME", format!("node-{number}"));
+    }
+    hosts[1].start(&[]);
+    let lab = attach(datadir, "--nodes 1 --no-mine");
+    hosts[3].start(&[]);
+    wait_for(&lab, "up", json!([false, true, false, true]));
+    // Its address is still a target, so it is down rather than removed.
+    let mut response = send(&format!("{}metrics", lab.url), &[], None);
+    let metrics = response.body_mut().read_to_string().unwrap();
+    assert!(metrics.contains("quarry_lab_node_up{number=\"3\",name=\"node-3\"} 0"));
+    hosts[2].start(&[]);
+    hosts[0].start(&[]);
+    wait_for(&lab, "up", json!([true, true, true, true]));
+    let names = json!(["node-1", "node-2", "node-3", "node-4"]);
+    assert_eq!(lab.column("name"), names);
 }
 
 #[test]

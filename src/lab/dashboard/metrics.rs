@@ -20,7 +20,13 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>, headers: HeaderMap) -
     let waiting = &site.capacity(&headers).waiting;
     let _waiting = waiting.try_acquire().map_err(|_| busy())?;
     let network = Arc::clone(&site.network);
-    let work = move || render(&network.status(""), network.log());
+    let work = move || {
+        let mut status = network.status("");
+        if network.has_removed_stopped_nodes() {
+            status.nodes.retain(|node| !node.state.is_down());
+        }
+        render(&status, network.log())
+    };
     Ok(run_blocking(&site.scrapes, work).await?.into_response())
 }
 

@@ -352,6 +352,10 @@ impl LiveNetwork for Controller {
         })
     }
 
+    fn has_removed_stopped_nodes(&self) -> bool {
+        matches!(&self.supervisor, Supervisor::Attached(attached) if attached.has_all_targets())
+    }
+
     fn details(&self, query: &Query) -> Result<Details, LabError> {
         match query {
             Query::Node(node) => details::node(self.cluster(), node),

@@ -259,6 +259,10 @@ impl LiveNetwork for Playback {
         status
     }
 
+    fn has_removed_stopped_nodes(&self) -> bool {
+        self.network().has_removed_stopped_nodes()
+    }
+
     fn lessons(&self) -> Lessons {
         self.course.list(self.program.scenario.as_ref())
     }

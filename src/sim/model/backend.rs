@@ -111,6 +111,11 @@ pub trait LiveNetwork: Send + Sync {
     /// Takes a snapshot without blocking. `dashboard` is the dashboard's URL.
     fn status(&self, dashboard: &str) -> Status;
 
+    /// Returns true if the stopped nodes are no longer part of the network, as after a scale-down.
+    fn has_removed_stopped_nodes(&self) -> bool {
+        false
+    }
+
     /// Returns the lessons to which the lab can switch.
     fn lessons(&self) -> Lessons {
         Lessons::default()

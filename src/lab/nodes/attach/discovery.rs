@@ -19,6 +19,8 @@ use crate::nodes::parallel::for_each;
 pub(super) const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the lab waits for the expected number of nodes once it has found one.
 const GATHER_TIMEOUT: Duration = Duration::from_secs(60);
+/// A name that is further ahead of the lab's nodes, such as `node-2024`, is taken for no position.
+const MAX_GAP: usize = 100;
 
 pub(super) struct Discovery {
     pub(super) attachment: Attachment,
@@ -34,20 +36,27 @@ pub(super) struct Found {
     pub(super) unusable: Vec<String>,
 }
 
+impl Found {
+    /// Returns true if every target resolves, and a usable node responds at each of its addresses.
+    pub(super) const fn is_complete(&self) -> bool {
+        self.absent.is_empty() && self.unusable.is_empty()
+    }
+}
+
 /// Orders names so that `node-2` comes before `node-10`.
 fn name_order(name: &str) -> (String, Option<u64>) {
     let stem = name.trim_end_matches(|c: char| c.is_ascii_digit());
     (stem.to_owned(), name[stem.len()..].parse().ok())
 }
 
-/// Returns true if `name` continues a series in `names`, but not with the next number.
-pub(super) fn skips_a_number<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> bool {
-    let (stem, number) = name_order(name);
-    let series = names.map(name_order).filter(|(other, _)| *other == stem);
-    let last = series.filter_map(|(_, number)| number).max();
-    number
-        .zip(last)
-        .is_some_and(|(number, last)| number.saturating_sub(last) > 1)
+/// Returns the names of the nodes that a lab with `count` nodes lacks before the node `name`. Compose and
+/// Helm name their nodes `node-N`, and such a node gets the number N whenever it appears.
+pub(super) fn missing_before(name: Option<&str>, count: usize) -> Vec<String> {
+    let digits = name.and_then(|name| name.strip_prefix("node-"));
+    let number = digits.and_then(|digits| digits.parse::<usize>().ok());
+    let number = number.filter(|number| *number <= count + MAX_GAP);
+    let missing = count + 1..number.unwrap_or(0);
+    missing.map(|number| format!("node-{number}")).collect()
 }
 
 impl Discovery {
@@ -174,13 +183,10 @@ mod tests {
     }
 
     #[test]
-    fn only_a_gap_in_a_series_of_names_delays_a_node() {
-        let skips = |name| skips_a_number(name, ["node-1", "node-3", "pod-9"].into_iter());
-        assert!(skips("node-5"));
-        assert!(
-            !["node-2", "node-4", "pod-10", "other-7", "node-"]
-                .into_iter()
-                .any(skips)
-        );
+    fn only_a_small_gap_before_a_numbered_node_is_filled() {
+        assert_eq!(missing_before(Some("node-4"), 1), ["node-2", "node-3"]);
+        for name in ["node-1", "node-2", "node-2024", "pod-4", "node-"] {
+            assert!(missing_before(Some(name), 1).is_empty(), "{name}");
+        }
     }
 }

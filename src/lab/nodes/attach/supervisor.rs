@@ -1,27 +1,25 @@
 //! Adds the nodes that an attached lab finds, and gives them their own settings back at the end.
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use quarry_core::util::log;
 use quarry_core::util::sync::lock;
 use quarry_sim::error::LabError;
 use quarry_sim::model::desired::DesiredState;
-use quarry_sim::model::event::Level;
+use quarry_sim::model::event::{Level, NodeState};
 use quarry_sim::model::topology::Topology;
 
 use super::attachment::Attachment;
-use super::discovery::{Discovery, SEARCH_INTERVAL, skips_a_number};
+use super::discovery::{Discovery, SEARCH_INTERVAL, missing_before};
 use super::follower::Follower;
 use super::running_node::RunningNode;
 use crate::nodes::cluster::{Cluster, START_TIMEOUT};
 use crate::nodes::parallel::for_each;
 use crate::nodes::reconciler::{POLL_INTERVAL, Reconciler, SETTLE_TIMEOUT};
-
-/// How long a new node waits for those before it, so that `node-7` does not become node 6.
-const TURN_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct AttachSupervisor {
     discovery: Discovery,
@@ -30,6 +28,8 @@ pub(crate) struct AttachSupervisor {
     followers: Mutex<Vec<Arc<Follower>>>,
     /// The nodes for which a scenario has no role. Their miners are paused.
     spares: Mutex<Vec<Arc<RunningNode>>>,
+    /// Whether the last search has found a node at every address of the targets.
+    has_all_targets: AtomicBool,
 }
 
 impl AttachSupervisor {
@@ -38,7 +38,13 @@ impl AttachSupervisor {
             discovery: Discovery::new(attachment),
             followers: Mutex::default(),
             spares: Mutex::default(),
+            has_all_targets: AtomicBool::new(false),
         }
+    }
+
+    /// Returns true if the targets lead only to running nodes, so that any other node has been removed.
+    pub(crate) fn has_all_targets(&self) -> bool {
+        self.has_all_targets.load(Ordering::Relaxed)
     }
 
     pub(crate) const fn attachment(&self) -> &Attachment {
@@ -55,7 +61,16 @@ impl AttachSupervisor {
                 self.pause_spare(cluster, spare);
             }
         }
-        let mut names = Vec::from_iter(found.iter().map(|node| node.name.as_deref()));
+        let mut members = Vec::new();
+        for running in &found {
+            // A scenario gives its roles to the nodes that are there.
+            if !attachment.is_scenario {
+                let missing = missing_before(running.name.as_deref(), members.len());
+                members.extend(missing.into_iter().map(|name| (Some(name), None)));
+            }
+            members.push((running.name.clone(), Some(running)));
+        }
+        let mut names: Vec<_> = members.iter().map(|(name, _)| name.as_deref()).collect();
         let desired = if attachment.is_scenario {
             DesiredState::initial(config)?
         } else if attachment.has_default_topology {
@@ -63,8 +78,8 @@ impl AttachSupervisor {
         } else {
             DesiredState::for_found_nodes(config, &names, config.topology.clone())?
         };
-        for (name, running) in desired.names.iter().zip(&found) {
-            self.follow_new(cluster, name, running)?;
+        for (name, (_, running)) in desired.names.iter().zip(&members) {
+            self.follow_new(cluster, name, *running)?;
         }
         // A strategy's node has no links, so it must get the others' chain before the start.
         if config.allow_disconnected {
@@ -78,18 +93,22 @@ impl AttachSupervisor {
         Ok(())
     }
 
-    /// Adds a node to the cluster, and starts to follow it.
+    /// Adds a node to the cluster, and starts to follow it. A node that is not `running` counts as
+    /// stopped until one with its name appears.
     fn follow_new(
         &self,
         cluster: &Cluster,
         name: &str,
-        running: &Arc<RunningNode>,
+        running: Option<&Arc<RunningNode>>,
     ) -> Result<Arc<Follower>, LabError> {
         let mut followers = lock(&self.followers);
         let follower = Arc::new(Follower::new(cluster.add_node(name, None)));
         followers.push(Arc::clone(&follower));
         cluster.check_running()?;
-        follower.start(Arc::clone(running), &cluster.observer)?;
+        match running {
+            Some(running) => follower.start(Arc::clone(running), &cluster.observer)?,
+            None => follower.node.report(NodeState::Stopped, None, None),
+        }
         Ok(follower)
     }
 
@@ -143,32 +162,24 @@ impl AttachSupervisor {
     /// Adds the nodes that appear or return, until the lab stops.
     pub(crate) fn watch(&self, reconciler: &Reconciler) {
         let cluster = &reconciler.cluster;
-        let mut waiting_since = None;
         while cluster.sleep(SEARCH_INTERVAL).is_ok() {
             let in_use = self.in_use();
             let known = in_use.iter().map(|known| known.rpc_address()).collect();
             let mut found = self
                 .discovery
                 .search(cluster, &self.locate_lost(&in_use), &known);
-            let mut is_waiting = false;
+            self.has_all_targets
+                .store(found.is_complete(), Ordering::Relaxed);
             for running in found.nodes {
                 if in_use.iter().any(|known| known.peer_id == running.peer_id) {
                     continue;
                 }
-                let nodes = cluster.nodes();
-                let names = Vec::from_iter(nodes.iter().map(|node| node.name()));
-                let names = names.iter().map(String::as_str);
-                if (running.name.as_ref()).is_some_and(|name| skips_a_number(name, names))
-                    && waiting_since.get_or_insert_with(Instant::now).elapsed() < TURN_TIMEOUT
-                {
-                    is_waiting = true;
-                } else if let Err(error) = self.attach(reconciler, &running) {
+                if let Err(error) = self.attach(reconciler, &running) {
                     let address = running.rpc_address();
                     let text = format!("cannot attach the node at {address}: {error}");
                     found.unusable.push(text);
                 }
             }
-            waiting_since = waiting_since.filter(|_| is_waiting);
             if cluster.stop.is_cancelled() {
                 return;
             }
@@ -204,12 +215,19 @@ impl AttachSupervisor {
         running: &Arc<RunningNode>,
     ) -> Result<(), LabError> {
         let cluster = &reconciler.cluster;
-        let follower = reconciler.change(|desired| {
+        let add = |desired: &mut DesiredState, name: Option<&str>, running| {
             if self.attachment().has_default_topology {
                 desired.topology = Topology::default_for(desired.names.len() + 1);
             }
-            let number = desired.add_node(running.name.as_deref())?;
+            let number = desired.add_node(name)?;
             self.follow_new(cluster, &desired.names[number - 1], running)
+        };
+        let follower = reconciler.change(|desired| {
+            let name = running.name.as_deref();
+            for missing in missing_before(name, desired.names.len()) {
+                add(desired, Some(&missing), None)?;
+            }
+            add(desired, name, Some(running))
         })?;
         cluster.wait_until_up(&follower.node)?;
         reconciler.send_controls()
