@@ -19,10 +19,11 @@ image:
 imagePullSecrets: []
 
 # The text of a chain spec: --set-file chainSpec=mynet.toml. The default is files/lab.toml, whose
-# difficulty is fixed. `helm install` gives it a genesis block of its own, but `helm template` cannot.
+# difficulty is fixed. `helm install` gives it a genesis block of its own and a faucet, but `helm template` cannot.
 chainSpec: ""
 # Mean block interval, such as 500ms, 2s or 1m, on a chain with a fixed difficulty. The default is
-# the spec's target_spacing.
+# the spec's target_spacing. At the first installation, it also becomes the default chain's
+# target_spacing, rounded up to whole seconds.
 blockTime: ""
 
 # The IPv4 address of one of the cluster's machines. With it, colleagues reach P2P, the explorer, Esplora

@@ -215,7 +215,7 @@ test_entrance() {
     holds "a rendering that cannot see the volumes keeps their genesis block" \
         'the("ConfigMap").data["chain.toml"] | contains("message = \"Quarry lab\"")'
     holds "and gives none of their coins away" 'variable("QUARRY_FAUCET").value == "0"'
-    rejects 'genesis block' --set lanAddress=192.0.2.7
+    rejects --dry-run=server --set lanAddress=192.0.2.7
     "$quarry" --chain dev chain show > dev.toml
     rejects 'genesis block' --set lanAddress=192.0.2.7 --set-file chainSpec=dev.toml
     rejects 'genesis block' --set lanAddress=192.0.2.7 --set-file "chainSpec=$chart/files/lab.toml"

@@ -93,6 +93,9 @@ END
     wait_for "it shows five nodes" dashboard_shows 5
     keep_mining 5
 
+    check "the block time is that of their chain" prints 'target_spacing = 3' node 1 chain show
+    check "and outlasts another blockTime" \
+        prints 'target_spacing = 3' helm upgrade quarry "$chart" --reuse-values --set blockTime=1s --dry-run=server
     check "a node runs as user 10001" test "$(kubectl exec quarry-1 -- id -u)" = 10001
     check "its root file system is read-only" \
         fails_with 'Read-only file system' kubectl exec quarry-1 -- touch /home/quarry/file
@@ -208,6 +211,8 @@ test_second_installation() {
         --set "nodes=1,image.tag=${IMAGE#*:}" --set-file "chainSpec=$scratch/dev.toml"
     wait_for "a node alone is ready" rolled_out other 1
     check "it runs that chain" prints 'name = "dev"' kubectl exec other-1 -- quarry chain show
+    check "and gives none of its coins away" \
+        fails_with 'has no faucet' kubectl exec other-1 -- quarry faucet 1111111111111111111114oLvT2
     wait_for "its dashboard controls it" \
         kubectl exec deployment/other-dashboard -- quarry network mine 1
     check "it has a password of its own" \

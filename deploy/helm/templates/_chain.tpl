@@ -1,30 +1,49 @@
 {{/*
-What sets this installation's genesis block apart. It is an annotation of the volumes, so it lasts as
-long as they do. It is empty for volumes without one, and for `helm template`, which cannot see them.
+The annotations of this installation's volumes, as YAML. They define its default chain, which thus lasts
+as long as the volumes do: `quarry/genesis` sets its genesis block apart, and `quarry/target-spacing` is
+the first blockTime. `isHidden` is set if the rendering cannot see the volumes, as `helm template` cannot.
 */}}
-{{- define "quarry.genesisId" -}}
-{{- if not (hasKey .Values "_genesisId") -}}
+{{- define "quarry.installation" -}}
+{{- if not (hasKey .Values "_installation") -}}
 {{- $name := include "quarry.name" . -}}
 {{- $namespace := .Release.Namespace -}}
 {{- $claim := lookup "apps/v1" "StatefulSet" $namespace $name | dig "spec" "volumeClaimTemplates" list | first -}}
-{{- $claim = $claim | default (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-1" $name)) -}}
-{{- $id := dig "metadata" "annotations" "quarry/genesis" "" $claim -}}
+{{- /* An upgrade must not need the right to read claims, and `default` would evaluate the lookup. */ -}}
+{{- if not $claim -}}
+{{- $claim = lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-1" $name) -}}
+{{- end -}}
+{{- $found := dict -}}
+{{- if $claim -}}
+{{- $found = pick (dig "metadata" "annotations" dict $claim) "quarry/genesis" "quarry/target-spacing" -}}
 {{- /* The first exists in every namespace. A user who is about to create the namespace may read the second. */ -}}
-{{- if and (not $claim) (or (lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt") (lookup "v1" "Service" "default" "kubernetes")) -}}
-{{- $id = randAlphaNum 24 -}}
+{{- else if or (lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt") (lookup "v1" "Service" "default" "kubernetes") -}}
+{{- $found = dict "quarry/genesis" (randAlphaNum 24) -}}
+{{- if and .Values.blockTime (not .Values.chainSpec) -}}
+{{- $_ := set $found "quarry/target-spacing" (include "quarry.blockSeconds" . | ceil | int | toString) -}}
+{{- end -}}
+{{- else -}}
+{{- $found = dict "isHidden" true -}}
 {{- end -}}
 {{- /* Every template must get the same value. */ -}}
-{{- $_ := set .Values "_genesisId" $id -}}
+{{- $_ := set .Values "_installation" $found -}}
 {{- end -}}
-{{- .Values._genesisId -}}
+{{- toYaml .Values._installation -}}
+{{- end }}
+
+{{/* One entry of "quarry.installation", or nothing. Takes (list ROOT KEY). */}}
+{{- define "quarry.installationField" -}}
+{{- get (include "quarry.installation" (first .) | fromYaml) (last .) -}}
 {{- end }}
 
 {{/* The chain spec, without the byte order mark and the line ends of a Windows editor. */}}
 {{- define "quarry.chainSpec" -}}
 {{- $default := .Files.Get "files/lab.toml" -}}
-{{- with include "quarry.genesisId" . -}}
+{{- with include "quarry.installationField" (list . "quarry/genesis") -}}
 {{- /* Every node finds the same nonce for the new message. */ -}}
 {{- $default = regexReplaceAll `nonce = \d+\s+message = .*` $default (printf `message = "Quarry lab %s"` .) -}}
+{{- end -}}
+{{- with include "quarry.installationField" (list . "quarry/target-spacing") -}}
+{{- $default = regexReplaceAll `target_spacing = \d+` $default (print "target_spacing = " .) -}}
 {{- end -}}
 {{- .Values.chainSpec | default $default | trimPrefix "\ufeff" | replace "\r" "" -}}
 {{- end }}

@@ -16,6 +16,9 @@
 
 {{- $isPublic := include "quarry.chainSpec" . | regexMatch `message\s*=\s*["'](Quarry dev network|Quarry lab["']|The Times 03/Jan/2009)` }}
 {{- if and .Values.lanAddress $isPublic }}
+{{- if and (include "quarry.installationField" (list . "isHidden")) (not .Values.chainSpec) }}
+{{- fail "lanAddress needs a genesis block of this network's own, which a rendering without the cluster cannot see: use --dry-run=server. For `helm template` alone, create a chain with `quarry init-blockchain`, and pass --set-file chainSpec=FILE" }}
+{{- end }}
 {{- fail "lanAddress needs a genesis block of this network's own, or a guest's chain could replace it: use `helm install` with a new release name, or create a chain with `quarry init-blockchain`, and pass --set-file chainSpec=FILE" }}
 {{- end }}
 

@@ -7,14 +7,15 @@ that it extends the lists of RPC users and of host names.
 {{- $pod := printf "%s-$(ORDINAL)" $name }}
 {{- $hosts := list (include "quarry.dnsNames" (list . $name)) $pod (include "quarry.dnsNames" (list . (print $pod "." $name))) }}
 {{- $hosts = append $hosts (include "quarry.dnsNames" (list . (print $name "-entrance"))) }}
-{{- /* The wallets of volumes without a genesis ID can hold coins that were never meant for a faucet. */}}
+{{- /* On any chain but the installation's own, the wallets can hold coins that were never meant for a faucet. */}}
+{{- $isOwnChain := and (include "quarry.installationField" (list . "quarry/genesis")) (not .Values.chainSpec) }}
 {{- $values := dict
   "QUARRY_ALLOW_HOST" (join "," $hosts)
   "QUARRY_CHAIN" "/config/chain.toml"
   "QUARRY_DATADIR" "/data"
   "QUARRY_ESPLORA_BROADCAST" "all"
   "QUARRY_EXPLORER_LISTEN" "0.0.0.0:7669"
-  "QUARRY_FAUCET" (empty (include "quarry.genesisId" .) | ternary "0" "10")
+  "QUARRY_FAUCET" (empty $isOwnChain | ternary "0" "10")
   "QUARRY_LISTEN" "7667"
   "QUARRY_NO_MDNS" "true"
   "QUARRY_NODE_NAME" "node-$(ORDINAL)"

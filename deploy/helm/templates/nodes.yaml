@@ -102,9 +102,8 @@ spec:
       kind: PersistentVolumeClaim
       metadata:
         name: data
-        {{- with include "quarry.genesisId" . }}
-        annotations:
-          quarry/genesis: {{ quote . }}
+        {{- with omit (include "quarry.installation" . | fromYaml) "isHidden" }}
+        annotations: {{- toYaml . | nindent 10 }}
         {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
