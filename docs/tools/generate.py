@@ -171,13 +171,13 @@ def scenario_keys() -> Iterator[str]:
 
 def node_metrics(quarry: Quarry) -> str:
     listeners = [f"--{flag}=127.0.0.1:0" for flag in ("listen", "rpc-listen", "explorer-listen", "stratum-listen")]
-    node = json.loads(quarry("up", "--detach", "--json", "--no-mdns", "--hash-rate=1k", *listeners))
+    node = json.loads(quarry("up", "--detach", "--json", "--no-mdns", "--hash-rate=1k", "--faucet=1", *listeners))
     try:
         text, deadline = "", time.monotonic() + TIMEOUT_SECONDS
-        # This metric appears only when the miner has measured its hash rate.
-        while "quarry_miner_expected_block_seconds" not in text:
+        # These metrics appear only when the miner has measured its hash rate, and while the wallet is idle.
+        while missing := [name for name in ("quarry_miner_expected_block_seconds", "quarry_faucet_empty") if name not in text]:
             if time.monotonic() > deadline:
-                sys.exit("/metrics lacks quarry_miner_expected_block_seconds")
+                sys.exit(f"/metrics lacks {missing[0]}")
             time.sleep(0.1)
             text = scrape(node["explorer"])
     finally:

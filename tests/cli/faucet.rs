@@ -3,7 +3,7 @@
 use std::thread;
 
 use serde_json::json;
-use test_support::cli::{DataDir, Node};
+use test_support::cli::{DataDir, Node, wait_until};
 
 use super::development::RECIPIENT;
 
@@ -25,8 +25,9 @@ fn faucet_is_off_by_default_and_says_when_it_is_empty() {
     assert!(!node.page("").contains("Faucet"));
     drop(node);
 
-    let _node = datadir.up(&["--no-mine", "--faucet", "100"]);
+    let node = datadir.up(&["--no-mine", "--faucet", "100"]);
     request().fails(1, &["503", "faucet is empty"]);
+    wait_for_metric(&node, "quarry_faucet_empty 1");
     datadir.run(&["mine", "2"]).ok();
     assert!(request().ok().starts_with("Paid 1 to"));
     let all = datadir.run(&["faucet", &to, "100"]);
@@ -36,6 +37,12 @@ fn faucet_is_off_by_default_and_says_when_it_is_empty() {
     let mut results = (0..60).map(|_| datadir.run(&["faucet", &to, "0.01"]));
     let rejected = results.find(|run| run.status != 0).unwrap();
     rejected.fails(1, &["after the next block"]);
+    datadir.run(&["mine", "1"]).ok();
+    wait_for_metric(&node, "quarry_faucet_empty 0");
+}
+
+fn wait_for_metric(node: &Node, line: &str) {
+    wait_until(line, || node.page("metrics").contains(line));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The metrics of a lab and its nodes, and the alert rules of the manual.
+//! The metrics of a lab and its nodes, and the alert rules in `deploy`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,6 +11,7 @@ use test_support::harness;
 use super::support::{Lab, send};
 
 const MANUAL: &str = include_str!("../../docs/reference/monitoring.md");
+const RULES: &str = include_str!("../../deploy/alerts.yml");
 
 /// Waits until the metrics of the server at `url` have all of `lines`, and returns them.
 fn scrape(url: &str, lines: &[&str]) -> String {
@@ -26,6 +27,13 @@ fn scrape(url: &str, lines: &[&str]) -> String {
 fn samples(page: &str) -> impl Iterator<Item = (&str, &str)> {
     let lines = page.lines().filter(|line| !line.starts_with('#'));
     lines.map(|line| line.rsplit_once(' ').unwrap())
+}
+
+/// Sets the tip's age to 0, because this test mines only on request.
+fn with_fresh_tip(page: &str) -> String {
+    const AGE: &str = "quarry_chain_tip_age_seconds";
+    let others = page.lines().filter(|line| !line.starts_with(AGE));
+    format!("{}\n{AGE} 0\n", others.collect::<Vec<_>>().join("\n"))
 }
 
 /// Returns a test for promtool: after these scrapes, one a minute, exactly `alerts` fire.
@@ -51,11 +59,9 @@ fn rule_test(scrapes: &[&str], alerts: &[&str]) -> Value {
     })
 }
 
-/// Checks the manual's rules, and runs `tests` of them.
+/// Checks the rules, and runs `tests` of them.
 fn test_rules(directory: &Path, tests: &[Value]) {
-    let (_, rules) = MANUAL.split_once("```yaml\ngroups:").unwrap();
-    let (rules, _) = rules.split_once("```").unwrap();
-    fs::write(directory.join("rules.yml"), format!("groups:{rules}")).unwrap();
+    fs::write(directory.join("rules.yml"), RULES).unwrap();
     // JSON is YAML.
     let file = json!({ "rule_files": ["rules.yml"], "tests": tests });
     fs::write(directory.join("tests.yml"), file.to_string()).unwrap();
@@ -66,14 +72,23 @@ fn test_rules(directory: &Path, tests: &[Value]) {
 }
 
 #[test]
-fn alerts_of_the_manual_fire_on_a_lasting_cut_but_not_on_a_stale_block() {
+fn manual_shows_the_shipped_rules() {
+    let (_, rules) = RULES.split_once("\ngroups:").unwrap();
+    assert!(MANUAL.contains(&format!("```yaml\ngroups:{rules}```")));
+}
+
+#[test]
+fn alerts_fire_on_a_lasting_cut_but_not_on_a_stale_block() {
     let lab = Lab::start("--nodes 2 --no-mine --block-time 1s");
     let node = lab.column("explorer")[0].as_str().unwrap().to_owned();
     let (version, chain) = (env!("CARGO_PKG_VERSION"), "chain=\"lab-1s\"");
     let info = format!("quarry_node_info{{name=\"Granite\",version=\"{version}\",{chain}}} 1");
+    let stopped_node = scrape(&node, &[&info, "quarry_chain_target_spacing_seconds 1"]);
+    lab.ok("mine 1");
+    lab.ok("wait");
     let mut healthy_node = String::new();
     wait_until("the node has no condition", || {
-        healthy_node = scrape(&node, &[&info]);
+        healthy_node = scrape(&node, &["quarry_chain_height 1"]);
         !healthy_node.contains("quarry_node_condition{")
     });
     let (one_tip, two_tips) = ("quarry_lab_tips 1", "quarry_lab_tips 2");
@@ -87,7 +102,7 @@ fn alerts_of_the_manual_fire_on_a_lasting_cut_but_not_on_a_stale_block() {
         &[
             two_tips,
             "quarry_lab_fork_depth 1",
-            "quarry_lab_node_height{number=\"2\",name=\"Marble\"} 1",
+            "quarry_lab_node_height{number=\"2\",name=\"Marble\"} 2",
         ],
     );
     lab.ok("mine 2 3");
@@ -109,13 +124,26 @@ fn alerts_of_the_manual_fire_on_a_lasting_cut_but_not_on_a_stale_block() {
     }
     let lasting = |page: &str, alerts: &[&str]| rule_test(&[page; 30], alerts);
     let tests = [
-        lasting(&(healthy.clone() + &healthy_node), &[]),
+        lasting(&(healthy.clone() + &with_fresh_tip(&healthy_node)), &[]),
+        lasting(&stopped_node, &["QuarryChainStopped"]),
         lasting(&tie, &[]),
         rule_test(&[&healthy, &fork, &fork], &[]),
         rule_test(&[&healthy, &fork, &fork, &fork], &["QuarryFork"]),
         rule_test(&[&fork, &fork, &fork, &healed], &[]),
         lasting(&down, &["QuarryNodeDown"]),
-        lasting(&alone, &["QuarryNodeCondition"]),
+        // The last replica after a scale-down is alone too.
+        lasting(&with_fresh_tip(&alone), &[]),
+        lasting(
+            &with_fresh_tip(&alone).replace("\"alone\"", "\"low_disk_space\""),
+            &["QuarryNodeCondition"],
+        ),
+        lasting("up{job=\"quarry-nodes\"} 0", &[]),
+        lasting("up{job=\"quarry-entrance\"} 0", &["QuarryEntranceClosed"]),
+        lasting("quarry_faucet_empty{job=\"quarry-nodes\"} 1", &[]),
+        lasting(
+            "quarry_faucet_empty{job=\"quarry-entrance\"} 1",
+            &["QuarryFaucetEmpty"],
+        ),
         lasting("up{job=\"quarry-lab\"} 0", &["QuarryScrapeFailed"]),
     ];
     test_rules(lab.datadir.path(), &tests);

@@ -16,6 +16,10 @@ use crate::network::NetworkStatus;
 
 pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
     let mempool = site.context.mempool.info().await;
+    let is_faucet_empty = match site.context.faucet.clone() {
+        Some(faucet) => faucet.check_empty().await,
+        None => None,
+    };
     let reader = site.reader();
     let (tip, best) = (reader.tip(), reader.best_header());
     let mut page = MetricsPage::default();
@@ -46,6 +50,11 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
         "quarry_chain_tip_age_seconds",
         "Seconds since the header timestamp of the tip.",
         age,
+    );
+    page.gauge(
+        "quarry_chain_target_spacing_seconds",
+        "Target time between blocks, from the chain spec.",
+        reader.spec().target_spacing,
     );
     page.gauge(
         "quarry_database_memory_bytes",
@@ -152,6 +161,13 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
                 time.as_secs_f64(),
             );
         }
+    }
+    if let Some(is_empty) = is_faucet_empty {
+        page.gauge(
+            "quarry_faucet_empty",
+            "1 if the faucet's wallet has too little for the largest payment, otherwise 0.",
+            u8::from(is_empty),
+        );
     }
     if let Some(stratum) = &site.context.stratum {
         external_miners(&mut page, &stratum.info());

@@ -9,6 +9,7 @@ use axum::http::StatusCode;
 use quarry_core::primitives::{Amount, PubkeyHash, Txid};
 use quarry_core::util::sync::lock;
 use quarry_core::util::{LogLimiter, log, millis};
+use tokio::time::timeout;
 
 use super::error::RequestError;
 use crate::http::PermitPool;
@@ -19,6 +20,8 @@ pub(super) const PAYMENTS_PER_CLIENT: usize = 60;
 const WINDOW: Duration = Duration::from_secs(3600);
 /// Time that a request waits for the payments before it.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time that a scrape waits for another scrape, and then for the wallet, which a rescan may hold.
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Failures that are logged per hour. They do not count as payments, so a client can repeat them freely.
 const LOGGED_FAILURES: u32 = 10;
 
@@ -41,17 +44,23 @@ pub(crate) enum Unpaid {
 /// Sends a payment from the wallet. Blocking.
 pub(crate) type Wallet = dyn Fn(PubkeyHash, Amount) -> Result<Txid, Unpaid> + Send + Sync;
 
+/// Returns what the wallet can spend now, or `None` if that is unknown. Blocking.
+type Balance = dyn Fn() -> Option<Amount> + Send + Sync;
+
 /// The state of `--faucet`.
 pub(crate) struct Faucet {
     /// The largest payment.
     pub(super) cap: Amount,
     wallet: Box<Wallet>,
+    balance: Box<Balance>,
     recent: Mutex<Recent>,
     log_limiter: Mutex<LogLimiter>,
     /// The origin of the limiter's time.
     started: Instant,
     /// Payments have a pool of their own, so that they cannot hold up the pages.
     permits: PermitPool,
+    /// Scrapes have another, so that they cannot hold up the payments.
+    scrapes: PermitPool,
 }
 
 /// A client that may use the faucet.
@@ -76,15 +85,27 @@ impl Recent {
 }
 
 impl Faucet {
-    pub(crate) fn new(cap: Amount, wallet: Box<Wallet>) -> Self {
+    pub(crate) fn new(cap: Amount, wallet: Box<Wallet>, balance: Box<Balance>) -> Self {
         Self {
             cap,
             wallet,
+            balance,
             recent: Mutex::default(),
             log_limiter: Mutex::new(LogLimiter::new("the faucet", LOGGED_FAILURES)),
             started: Instant::now(),
             permits: PermitPool::new(1, QUEUE_TIMEOUT),
+            scrapes: PermitPool::new(1, SCRAPE_TIMEOUT),
         }
+    }
+
+    /// Returns whether the wallet has too little for the largest payment and its fee, or `None` if the
+    /// wallet is busy or has failed.
+    pub(super) async fn check_empty(self: Arc<Self>) -> Option<bool> {
+        let cap = self.cap;
+        let permit = self.scrapes.acquire().await?;
+        let query = permit.run(move || (self.balance)());
+        let balance = timeout(SCRAPE_TIMEOUT, query).await.ok()?.ok()??;
+        Some(balance <= cap)
     }
 
     pub(super) async fn pay(
@@ -163,6 +184,7 @@ mod tests {
         let faucet = Faucet::new(
             Amount::MAX,
             Box::new(|_, _| Err(Unpaid::Failed("disk".into()))),
+            Box::new(|| None),
         );
         for _ in 0..=PAYMENTS_PER_CLIENT {
             let error = faucet

@@ -17,11 +17,27 @@ use crate::wallet_service::{Error, LoadedWallet, WalletContext, WalletService};
 pub(super) fn start(config: &Config, services: Arc<RpcContext>) -> Option<Arc<Faucet>> {
     let cap = config.faucet?;
     let name = config.faucet_wallet.clone();
+    let balance = {
+        let services = Arc::clone(&services);
+        let name = name.clone();
+        move || spendable(&services.wallet_context(), &services.wallet, &name)
+    };
     let wallet = move |recipient, amount| {
         let context = services.wallet_context();
         send(&context, &services.wallet, &name, recipient, amount).map_err(unpaid)
     };
-    Some(Arc::new(Faucet::new(cap, Box::new(wallet))))
+    let faucet = Faucet::new(cap, Box::new(wallet), Box::new(balance));
+    Some(Arc::new(faucet))
+}
+
+fn spendable(context: &WalletContext, wallets: &WalletService, name: &str) -> Option<Amount> {
+    let read = |wallet: &LoadedWallet| {
+        wallet.with_synced(context, |open| open.tx_store.balances().trusted)
+    };
+    match wallets.with_any(Some(name), read).flatten() {
+        Ok(balance) => Some(balance),
+        Err(error) => matches!(unpaid(error), Unpaid::Empty).then_some(Amount::ZERO),
+    }
 }
 
 /// Pays as `send` does. It does not load the wallet, which would change the wallet that RPC calls reach.
