@@ -6,7 +6,7 @@ services:
     deploy:
       replicas: 3
     environment:
-      # For the invitation of replica 1.
+      # For the invitation of node-1.
       - QUARRY_LAN_ADDRESS=${QUARRY_LAN_ADDRESS:-}
       - QUARRY_PORT_PREFIX=${QUARRY_PORT_PREFIX:-765}
   entrance:

@@ -16,7 +16,7 @@ services:
     entrypoint: [quarry-replica]
     command: [up, --threads, "1"]
     environment:
-      # A link that quarry-replica makes to this replica's directory in the volume.
+      # A link that quarry-replica makes to the directory of the node that this container serves.
       - QUARRY_DATADIR=/home/quarry/node
       # For the entrance and the lab.
       - QUARRY_EXPLORER_LISTEN=0.0.0.0:7669
@@ -24,13 +24,15 @@ services:
       - QUARRY_PUBLISHED_PORT=0
       # For the lab and for applications, which need the password.
       - QUARRY_RPC_LISTEN=0.0.0.0:7668
-      # The most coins that the faucet pays per request. Unless it is set, only replica 1 of /data/own.toml has a faucet.
+      # The most coins that the faucet pays per request. Unless it is set, only node-1 of /data/own.toml has a faucet.
       - QUARRY_FAUCET
       - QUARRY_ESPLORA_BROADCAST=${QUARRY_ESPLORA_BROADCAST:-all}
       - QUARRY_ESPLORA_CORS
       # dev, regtest or the path of a spec file inside the container, such as /etc/quarry/lab.toml. The volume remembers it.
       # A new volume starts with a network of its own, /data/own.toml.
       - QUARRY_CHAIN
+      # The block time of a new volume's network, such as 2s. To `quarry up`, QUARRY_BLOCK_TIME is a setting of regtest.
+      - QUARRY_REPLICA_BLOCK_TIME=${QUARRY_BLOCK_TIME:-}
       # On regtest, mDNS is off unless it is enabled explicitly.
       - QUARRY_NO_MDNS=false
       # `true` leaves the blocks to `quarry mine`, as on regtest unless it is `false`.
@@ -42,7 +44,7 @@ services:
       # Host names to accept besides those of the compose network, when set.
       - QUARRY_ALLOW_HOST
     volumes:
-      # One volume for the service, with one directory per replica (see deploy/replica).
+      # One volume for the service, with one directory per node.
       - data:/data
     ports:
       # RPC and the explorer, on free ports of the host's loopback, others for each replica.
@@ -52,7 +54,7 @@ services:
     restart: unless-stopped
     stop_grace_period: 30s
 
-  # One name and one set of ports that always lead to replica 1.
+  # One name and one set of ports that always lead to node-1.
   entrance:
     image: ${QUARRY_IMAGE:-quarry}
     # The node service builds it.
@@ -60,9 +62,9 @@ services:
     command: [entrance, /data/node-1.host]
     volumes:
       - data:/data:ro
-    # The image's check needs a node or a lab in the container.
+    # A call through the entrance itself, which fails while that leads nowhere.
     healthcheck:
-      test: [CMD, "true"]
+      test: [CMD, quarry, rpc, --connect, "127.0.0.1:7668", --user, lab, --password-file, /data/credentials/rpc-password, uptime]
     init: true
     restart: unless-stopped
 

@@ -33,6 +33,8 @@ mod process;
 #[cfg(target_os = "linux")]
 mod pychain;
 mod recovery;
+#[cfg(target_os = "linux")]
+mod replica;
 mod restore;
 mod running;
 #[cfg(target_os = "linux")]

@@ -125,16 +125,15 @@ addresses=()
 payments=()
 pay() { payments[$1]=$(node "$1" rpc sendtoaddress "${addresses[$1 % nodes + 1]}" 1.25); }
 
-# The folder of a replica with the number 9 that is not found by its name at first.
-folder_of_late_name() {
-    docker run --rm --name "${COMPOSE_PROJECT_NAME}_late_9" --network "$network" --entrypoint sh \
-        --env QUARRY_DATADIR=/home/quarry/node "$QUARRY_IMAGE" -c '
+# The name that the node is told in a container with the number 9 that is not found by its name at first.
+late_name() {
+    docker run --rm --name "${COMPOSE_PROJECT_NAME}_late_9" --network "$network" --entrypoint sh "$QUARRY_IMAGE" -c '
             mkdir /tmp/bin
             printf "%s\n" "#!/bin/sh" "[ -e /tmp/asked ] && exec /usr/bin/getent \"\$@\"" "touch /tmp/asked" "exit 2" \
                 > /tmp/bin/getent
             chmod +x /tmp/bin/getent
-            PATH=/tmp/bin:$PATH quarry-replica --version > /dev/null
-            readlink "$QUARRY_DATADIR"'
+            ln -s /bin/echo /tmp/bin/quarry
+            PATH=/tmp/bin:$PATH quarry-replica up'
 }
 
 # Each payment is confirmed, as every node sees it, and its receiver's wallet has got it. The address's balance would not
@@ -261,7 +260,8 @@ added=$(($(docker image inspect --format '{{.Size}}' "$QUARRY_IMAGE") -
     $(docker image inspect --format '{{.Size}}' "$RUNTIME_IMAGE")))
 check "the image adds $((added / 1000000)) MB to its base, at most 80" test "$added" -le 80000000
 
-check "a replica whose name Docker enters late finds its folder" test "$(folder_of_late_name)" = /data/node-9
+check "a replica whose name Docker enters late finds its number" \
+    test "$(late_name)" = "replica --host ${COMPOSE_PROJECT_NAME}_late_9 -- up"
 
 wait_for 90 "four are healthy" healthy 1 2 3 4
 wait_for 60 "each is connected to the three others" connected

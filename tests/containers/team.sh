@@ -94,6 +94,8 @@ test_guest() {
     check "and a wallet behind the entrance has the coins" eventually is 4 shop_balance
     check "a service of the project reaches the entrance by its name" \
         prints "Paid 1" compose exec -T lab quarry faucet --url entrance:7669 $nobody
+    own=$(compose run --rm -T node --json create-wallet | jq -r .address)
+    check "a one-off container uses the wallet behind the entrance" is true jq .ismine <(rpc getaddressinfo "\"$own\"")
     check "the other replicas have no faucet" \
         fails_with 'has no faucet' compose exec -T --index 2 node quarry faucet --url 127.0.0.1:7669 $nobody
     check "RPC is not on the LAN" fails_with 'connect' http "$QUARRY_LAN_ADDRESS:${rpc#*:}"
@@ -127,7 +129,7 @@ test_pace() {
     check "and after scaling without it" keeps_pace
 
     stop_guest
-    start_guest "$lan" --threads 1
+    start_guest "$lan" --threads 1 --no-mine=false
     eventually guest_has_blocks $(($(rpc getblockcount) + 30))
     stop_guest
     start_guest "$lan"
@@ -148,8 +150,11 @@ test_backup() {
     height=$(($(rpc getblockcount) - 2))
     tip=$(rpc getblockhash $height)
     quietly docker stop "$(compose ps -q node | tail -n 1)"
+    test_lossy_backup
+    git init --quiet "$scratch"
     check "one command saves the network" quietly "$root/deploy/network" --backup "$backup"
     check "in a private file" is 600 stat --format %a "$backup"
+    check "which git ignores" git -C "$scratch" check-ignore --quiet "$backup"
     check "the network goes on" eventually is 4 shop_balance
     quietly compose stop node
     check "RPC says when its node is down" fails_with 'not running' http "$rpc"
@@ -169,6 +174,37 @@ test_backup() {
     start_guest "$lan"
     check "the guest finds it again" guest_is_idle
     stop_guest
+}
+
+# is_untouched_by TEXT: the start fails with that text, and leaves the containers as they are.
+is_untouched_by() {
+    local containers
+    containers=$(compose ps -q | xargs docker inspect --format '{{.Id}} {{.State.StartedAt}}')
+    fails_with "$1" network --num-nodes 4 &&
+        [ "$(compose ps -q | xargs docker inspect --format '{{.Id}} {{.State.StartedAt}}')" = "$containers" ]
+}
+
+test_rejected_settings() {
+    QUARRY_CHAIN=$scratch/missing.toml check "a spec outside the container changes nothing" is_untouched_by missing.toml
+    QUARRY_BLOCK_TIME=2s check "nor does a block time for an existing chain" is_untouched_by 'only to a new network'
+    QUARRY_MINING_ADDRESS=typo check "nor an invalid address" is_untouched_by mining-address
+    quietly docker run --detach --name "$guest" --publish 127.0.0.1::7667 "$QUARRY_IMAGE" up --no-mine
+    QUARRY_DASHBOARD_PORT=$(docker port "$guest" 7667 | cut -d : -f 2) check "nor a port in use" is_untouched_by 'were rejected'
+    stop_guest
+}
+
+# Docker's client can succeed although the end of its output is lost.
+test_lossy_backup() {
+    mkdir "$scratch/bin"
+    cat > "$scratch/bin/docker" << END
+#!/bin/bash
+[[ \$* == *'tar -cz'* ]] || exec $(command -v docker) "\$@"
+$(command -v docker) "\$@" | head -c -100
+END
+    chmod +x "$scratch/bin/docker"
+    PATH=$scratch/bin:$PATH check "a truncated backup is not called saved" \
+        fails_with 'backup has failed' "$root/deploy/network" --backup "$scratch/cut.tar.gz"
+    check "and leaves no file" test -z "$(find "$scratch" -name 'cut.*')"
 }
 
 test_other_volumes() {
@@ -217,6 +253,7 @@ first=$(rpc getblockhash 1)
 test_guest
 test_client_cap
 test_pace
+test_rejected_settings
 test_backup
 test_other_volumes
 say passed

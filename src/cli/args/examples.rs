@@ -132,3 +132,6 @@ pub(super) const HEALTH: &str = "Example:
 
 pub(super) const ENTRANCE: &str = "Example, as the Compose file runs it:
   quarry entrance /data/node-1.host";
+
+pub(super) const REPLICA: &str = "Example, as the Compose file runs it:
+  quarry replica --host quarry-node-2 -- up --threads 1";

@@ -12,6 +12,7 @@ mod lab_node;
 pub(crate) mod network;
 pub(crate) mod network_run;
 mod normalise;
+mod replica;
 mod send;
 mod short_help;
 mod strategy;
@@ -37,6 +38,7 @@ use quarry_core::util::input::{clean, seconds};
 use quarry_node::miner::ThreadCount;
 use quarry_node::network::Invitation;
 use quarry_node::node::{LogFormat, NodeSettings, chain_choice};
+pub(crate) use replica::ReplicaArgs;
 pub(crate) use send::{ConsolidateArgs, SendArgs};
 
 /// A proof-of-work payment node for private networks, using Bitcoin's data formats.
@@ -295,6 +297,9 @@ pub(crate) enum Command {
         #[arg(value_name = "FILE")]
         host_file: PathBuf,
     },
+    /// Run one node of a Compose network from the volume that its containers share
+    #[command(after_help = examples::REPLICA)]
+    Replica(ReplicaArgs),
 }
 
 /// The settings of a node, as flags of `up` and `network node`.

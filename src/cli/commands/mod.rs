@@ -22,6 +22,7 @@ mod peers;
 mod print;
 mod reindex;
 mod reorg;
+mod replica;
 mod reset;
 mod rpc;
 mod rpc_auth;
@@ -75,6 +76,7 @@ pub(super) fn run(args: Args) -> CliResult {
     match &command {
         Command::InitBlockchain(args) => return init::run(&global, args),
         Command::Doctor(args) => return doctor::run(&global, args),
+        Command::Replica(args) => return replica::run(&global, args),
         Command::Completions { shell } => return shell::completions(*shell),
         Command::Man { directory } => return shell::man_pages(directory),
         _ => {}
@@ -192,6 +194,7 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
         | Command::Up(_)
         | Command::Network(_)
         | Command::Doctor(_)
+        | Command::Replica(_)
         | Command::Completions { .. }
         | Command::Man { .. } => {
             unreachable!("dispatched above")

@@ -1,0 +1,224 @@
+//! The `replica` command: the entry point of each container of the Compose service `node`.
+//!
+//! It claims a node of the shared volume, and runs `quarry up` for it as a child process. The child is
+//! replaced when the container must serve another node.
+
+mod container;
+mod link;
+mod pace;
+mod process;
+mod settings;
+mod volume;
+
+use std::ffi::OsString;
+use std::iter;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Command as Program, ExitStatus};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use quarry_core::os::signals::stop_signals;
+use quarry_node::rpc::Client;
+use serde_json::json;
+
+use self::container::{Claim, Container, FIRST_NODE};
+use self::pace::{Pacer, RPC_TIMEOUT};
+use self::process::{NodeProcess, POLL_INTERVAL};
+use self::settings::Settings;
+use self::volume::Volume;
+use crate::cli::args::{Args, Command, GlobalArgs, ReplicaArgs, UpArgs};
+use crate::cli::context::datadir_of;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::output::Output;
+
+/// Interval at which a replica with a node looks at the other replicas.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) fn run(global: &GlobalArgs, args: &ReplicaArgs) -> CliResult {
+    let replica = Replica {
+        args,
+        volume: Volume::new(args.volume.clone()),
+        link: datadir_of(global)?.path().to_owned(),
+        out: Output::new(global.json),
+        has_stop_signal: Arc::default(),
+    };
+    let prepared = replica.volume.prepare(args.block_time);
+    prepared.or_fail_to(format!("prepare {}", args.volume.display()))?;
+    let words = iter::once("quarry").chain(args.words.iter().map(String::as_str));
+    match Args::read(words.map(OsString::from)) {
+        Ok(Args {
+            mut global,
+            command: Command::Up(up),
+        }) => {
+            if args.check {
+                replica.check(&mut global, &up)
+            } else {
+                replica.supervise(&mut global, &up)
+            }
+        }
+        Ok(_) if args.check => Err(CliError::usage("--check needs the command `up`")),
+        // The command itself reports its usage errors.
+        Ok(_) | Err(_) => replica.exec_on_first_node(),
+    }
+}
+
+struct Replica<'a> {
+    args: &'a ReplicaArgs,
+    volume: Volume,
+    link: PathBuf,
+    out: Output,
+    has_stop_signal: Arc<AtomicBool>,
+}
+
+/// Why a replica no longer serves a node.
+enum End {
+    Exited(ExitStatus),
+    MustMove,
+}
+
+impl Replica<'_> {
+    fn check(&self, global: &mut GlobalArgs, up: &UpArgs) -> CliResult {
+        let dir = self.node_dir(FIRST_NODE)?;
+        Settings::read(self.args, global, up, &dir)?.check()
+    }
+
+    /// Runs a command such as `docker compose run node create-wallet` on the data behind the entrance.
+    fn exec_on_first_node(&self) -> CliResult {
+        link::set(&self.link, &self.node_dir(FIRST_NODE)?)?;
+        let error = self.program()?.exec();
+        Err(error).or_fail_to("run the command")
+    }
+
+    fn supervise(&self, global: &mut GlobalArgs, up: &UpArgs) -> CliResult {
+        for signal in stop_signals() {
+            let flag = Arc::clone(&self.has_stop_signal);
+            signal_hook::flag::register(signal, flag).or_fail_to("install signal handlers")?;
+        }
+        let container = Container::announce(&self.volume, &self.args.host, Instant::now());
+        let mut container = container.or_fail_to("lock this container's file")?;
+        while let Some(claim) = self.wait_for_claim(&mut container)? {
+            let dir = self.node_dir(claim.node)?;
+            link::set(&self.link, &dir)?;
+            let settings = Settings::read(self.args, global, up, &dir)?;
+            match self.serve(&mut container, &claim, &settings)? {
+                End::Exited(status) => return result_of(status),
+                End::MustMove => self.out.note(format_args!(
+                    "note: this container no longer serves node-{}, because node-1 runs in the \
+                     container with the lowest number",
+                    claim.node
+                )),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if a signal ends the wait.
+    fn wait_for_claim(&self, container: &mut Container) -> CliResult<Option<Claim>> {
+        let previous = link::node(&self.link);
+        link::clear(&self.link)?;
+        let begin = Instant::now();
+        while !self.has_stop_signal.load(Ordering::Relaxed) {
+            let claim = container.try_claim(previous, begin.elapsed(), Instant::now());
+            if let Some(claim) = claim.or_fail_to("lock a node's files")? {
+                return Ok(Some(claim));
+            }
+            sleep(POLL_INTERVAL);
+        }
+        Ok(None)
+    }
+
+    /// Runs the claimed node. It has stopped when this returns.
+    fn serve(
+        &self,
+        container: &mut Container,
+        claim: &Claim,
+        settings: &Settings<'_>,
+    ) -> CliResult<End> {
+        // Compose has already replaced the container, so a refusal would only stop the network.
+        if let Some(conflict) = settings.block_time_conflict() {
+            self.out.warn(&conflict);
+        }
+        let context = &settings.context;
+        let mut program = self.program()?;
+        settings.apply(&mut program, &self.volume, claim.node)?;
+        let mut pacer = None;
+        if settings.shares_hash_rate() {
+            let rate = pace::share(&self.volume, &context.spec);
+            program.env("QUARRY_HASH_RATE", rate.to_string());
+            if settings.mines() {
+                let network_dir = context.network().path().to_owned();
+                pacer = Some(Pacer::new(context.spec.clone(), network_dir, rate));
+            }
+        }
+        let mut node = NodeProcess::start(&mut program).or_fail_to("start the node")?;
+        let mut must_store_chain = claim.node == FIRST_NODE && context.settings.chain.is_some();
+        let mut is_stopping = false;
+        let mut last_upkeep = Instant::now();
+        loop {
+            if let Some(status) = node.exit_status().or_fail_to("wait for the node")? {
+                return Ok(End::Exited(status));
+            }
+            if self.has_stop_signal.swap(false, Ordering::Relaxed) {
+                node.terminate();
+                is_stopping = true;
+            }
+            if must_store_chain {
+                must_store_chain = !self.store_chain(settings);
+            }
+            if !is_stopping && last_upkeep.elapsed() >= UPKEEP_INTERVAL {
+                last_upkeep = Instant::now();
+                if container.must_move(claim, last_upkeep) {
+                    return Ok(End::MustMove);
+                }
+                // Without a heartbeat, the other replicas only take a larger share.
+                let _ = claim.heartbeat();
+                if let Some(pacer) = &mut pacer {
+                    pacer.update(&self.volume);
+                }
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Makes the selected chain the volume's default, once the node has started on it. Returns false
+    /// until then.
+    fn store_chain(&self, settings: &Settings<'_>) -> bool {
+        let context = &settings.context;
+        let uptime = Client::find(context.network().path())
+            .and_then(|node| node.call_within("uptime", json!([]), RPC_TIMEOUT));
+        if uptime.is_err() {
+            return false;
+        }
+        if let Err(error) = self.volume.set_default_network(&context.spec) {
+            self.out.warn(&format!(
+                "cannot store the chain spec in the volume, so keep QUARRY_CHAIN set: {error}"
+            ));
+        }
+        true
+    }
+
+    fn node_dir(&self, node: u32) -> CliResult<PathBuf> {
+        let dir = self.volume.prepare_node(node);
+        dir.or_fail_to(format!("create the directory of node-{node}"))
+    }
+
+    /// Returns the command that the container was given.
+    fn program(&self) -> CliResult<Program> {
+        let path = std::env::current_exe().or_fail_to("find this program")?;
+        let mut program = Program::new(path);
+        program.args(&self.args.words);
+        program.env("QUARRY_DATADIR", &self.link);
+        Ok(program)
+    }
+}
+
+fn result_of(status: ExitStatus) -> CliResult {
+    match status.code() {
+        Some(0) => Ok(()),
+        Some(_) => Err(CliError::Reported),
+        None => Err(CliError::Failure(format!("the node has ended: {status}"))),
+    }
+}

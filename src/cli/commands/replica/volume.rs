@@ -1,0 +1,157 @@
+//! The volume that all replicas of a Compose network share.
+//!
+//! | path | contents |
+//! |---|---|
+//! | `node-N` | the data directory of node N |
+//! | `node-N.lock`, `node-N.host`, `container-N.lock` | which containers run, and which node each serves |
+//! | `own.toml` | the chain spec of the volume's own network |
+//! | `network.toml` | the default network of all nodes and of the lab |
+//! | `credentials` | the RPC password and the dashboard's token |
+
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Read};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::os::files::{Readers, create_private_dir_all, sync_dir, write_atomic};
+use quarry_core::primitives::{PubkeyHash, unix_now};
+use quarry_node::miner::mine_genesis;
+use quarry_node::rpc::RpcUser;
+
+const OWN_SPEC: &str = "own.toml";
+const DEFAULT_SPEC: &str = "network.toml";
+const CREDENTIALS: &str = "credentials";
+const RPC_AUTH: &str = "rpc-auth";
+const TOKEN: &str = "dashboard-token";
+
+#[derive(Debug, Clone)]
+pub(super) struct Volume(PathBuf);
+
+impl Volume {
+    pub(super) const fn new(path: PathBuf) -> Self {
+        Self(path)
+    }
+
+    pub(super) fn node_dir(&self, node: u32) -> PathBuf {
+        self.0.join(format!("node-{node}"))
+    }
+
+    /// The replica that locks this file serves the node.
+    pub(super) fn node_lock(&self, node: u32) -> PathBuf {
+        self.0.join(format!("node-{node}.lock"))
+    }
+
+    /// Names the container that serves the node, and is locked meanwhile. Others test this lock, because
+    /// a test of [`Self::node_lock`] would make a replica's claim fail.
+    pub(super) fn host_file(&self, node: u32) -> PathBuf {
+        self.0.join(format!("node-{node}.host"))
+    }
+
+    /// Locked while the container with this number runs.
+    pub(super) fn container_lock(&self, container: u32) -> PathBuf {
+        self.0.join(format!("container-{container}.lock"))
+    }
+
+    pub(super) fn own_spec(&self) -> PathBuf {
+        self.0.join(OWN_SPEC)
+    }
+
+    /// Returns the paths of everything at the top of the volume.
+    pub(super) fn entries(&self) -> io::Result<Vec<PathBuf>> {
+        let entries = fs::read_dir(&self.0)?;
+        entries.map(|entry| Ok(entry?.path())).collect()
+    }
+
+    /// Returns the value of `--rpc-auth` for the user `lab`.
+    pub(super) fn rpc_auth(&self) -> io::Result<String> {
+        let text = fs::read_to_string(self.0.join(CREDENTIALS).join(RPC_AUTH))?;
+        Ok(text.trim().to_owned())
+    }
+
+    /// Returns true while a lab runs, because `deploy/dashboard` locks the token.
+    pub(super) fn has_lab(&self) -> bool {
+        is_locked(&self.0.join(CREDENTIALS).join(TOKEN))
+    }
+
+    /// Creates the network and the credentials, unless the volume has them. `block_time` is in seconds.
+    pub(super) fn prepare(&self, block_time: Option<u32>) -> io::Result<()> {
+        let lock = File::create(self.0.join("credentials.lock"))?;
+        lock.lock()?;
+        if !self.own_spec().exists() {
+            let spec = new_network(block_time)?;
+            write_atomic(&self.own_spec(), spec.to_toml().as_bytes(), Readers::Owner)?;
+        }
+        // A volume that is on `dev` without a default network stays there.
+        let is_on_dev = self.entries()?.iter().any(|dir| dir.join("dev").is_dir());
+        if !is_on_dev {
+            link_if_missing(OWN_SPEC, &self.0.join(DEFAULT_SPEC))?;
+        }
+        if !self.0.join(CREDENTIALS).exists() {
+            self.create_credentials()?;
+        }
+        Ok(())
+    }
+
+    /// A rename makes all of them appear at once.
+    fn create_credentials(&self) -> io::Result<()> {
+        let (user, password) = RpcUser::generate("lab").map_err(io::Error::other)?;
+        let new = self.0.join("credentials.new");
+        create_private_dir_all(&new)?;
+        let write = |name: &str, text: &str| {
+            let line = format!("{text}\n");
+            write_atomic(&new.join(name), line.as_bytes(), Readers::Owner)
+        };
+        write(RPC_AUTH, &user.to_string())?;
+        write("rpc-password", &password)?;
+        write(TOKEN, &random_hex()?)?;
+        fs::rename(&new, self.0.join(CREDENTIALS))?;
+        sync_dir(&self.0)
+    }
+
+    /// Creates the node's data directory if necessary, and returns it.
+    pub(super) fn prepare_node(&self, node: u32) -> io::Result<PathBuf> {
+        let dir = self.node_dir(node);
+        fs::create_dir_all(&dir)?;
+        link_if_missing("../network.toml", &dir.join(DEFAULT_SPEC))?;
+        Ok(dir)
+    }
+
+    pub(super) fn set_default_network(&self, spec: &ChainSpec) -> io::Result<()> {
+        // `write_atomic` on the link itself could overwrite the volume's own network.
+        let new = self.0.join("network.toml.new");
+        write_atomic(&new, spec.to_toml().as_bytes(), Readers::AsUsual)?;
+        fs::rename(new, self.0.join(DEFAULT_SPEC))
+    }
+}
+
+/// Returns true if another open file holds the exclusive lock of `path`.
+pub(super) fn is_locked(path: &Path) -> bool {
+    let attempt = File::open(path).map(|file| file.try_lock_shared());
+    matches!(attempt, Ok(Err(TryLockError::WouldBlock)))
+}
+
+fn link_if_missing(target: &str, link: &Path) -> io::Result<()> {
+    match symlink(target, link) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+        result => result,
+    }
+}
+
+fn new_network(block_time: Option<u32>) -> io::Result<ChainSpec> {
+    let time = u32::try_from(unix_now()).map_err(io::Error::other)?;
+    // Nobody has the key of this hash.
+    let mut spec = ChainSpec::draft("compose", PubkeyHash::ZERO, time);
+    spec.genesis.message = format!("Quarry network {}", random_hex()?);
+    if let Some(seconds) = block_time {
+        spec.set_target_spacing(seconds);
+    }
+    spec.check_parameters().map_err(io::Error::other)?;
+    Ok(mine_genesis(spec))
+}
+
+fn random_hex() -> io::Result<String> {
+    let mut bytes = [0; 16];
+    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+    Ok(hex::encode(bytes))
+}
