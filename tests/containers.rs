@@ -75,6 +75,21 @@ fn team_shares_a_compose_network_and_restores_it() {
     run_script("tests/containers/team.sh");
 }
 
+/// Three random walks of 30 steps scale, stop, kill, remove and recreate containers, and back up and
+/// restore.
+#[test]
+#[ignore = "`make test-containers` runs it"]
+fn entrance_leads_to_the_same_wallets_whatever_the_operator_does() {
+    run_script("tests/containers/walk.sh");
+}
+
+/// Runs Prometheus as a service of the project, with the manual's jobs and `deploy/alerts.yml`.
+#[test]
+#[ignore = "`make test-containers` runs it"]
+fn alerts_fire_when_the_team_is_hurt_but_not_on_a_scale_down() {
+    run_script("tests/containers/alerts.sh");
+}
+
 /// Runs the `docker run` command that docs/containers.md gives to users of macOS and Windows.
 #[test]
 #[ignore = "`make test-containers` runs it"]
