@@ -22,7 +22,8 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
 use super::config::{HashRate, MinerConfig};
-use super::guest::{GuestMining, guest_share};
+use super::guest::GuestMining;
+use super::guest_share::guest_share;
 use super::handle::MinerHandle;
 use super::hash_rate::HashRateAverage;
 use super::shared_work::SharedWork;

@@ -9,8 +9,9 @@ use quarry_core::primitives::PubkeyHash;
 use tokio::sync::Notify;
 
 use super::config::{HashRate, MinerConfig};
-use super::guest::GuestMining;
+use super::guest::{GuestDoesNotMine, GuestMining};
 use super::shared_work::SharedWork;
+use super::throttle::Throttle;
 use crate::chain::ChainHandle;
 use crate::mempool::MempoolHandle;
 use crate::miner::regtest::{AutoMining, Regtest, RegtestState};
@@ -119,6 +120,15 @@ impl MinerHandle {
     /// Returns the limit on this node as a guest of a paced network.
     pub(crate) const fn guest(&self) -> Option<GuestMining> {
         self.config.guest
+    }
+
+    /// Returns the limit for one call that generates blocks, or `None` if this node has no limit.
+    pub(crate) fn throttle(&self) -> Result<Option<Throttle<'_>>, GuestDoesNotMine> {
+        match self.guest() {
+            None => Ok(None),
+            Some(GuestMining::Off) => Err(GuestDoesNotMine),
+            Some(limit) => Ok(Some(Throttle::new(limit, &self.shared, &self.wake))),
+        }
     }
 
     /// Returns false while a paced miner falls clearly behind its rate.

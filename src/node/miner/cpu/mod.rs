@@ -9,7 +9,7 @@
 //! | `shared_work` | the current template and statistics, shared by all threads |
 //! | `duty_cycle` | a thread's chunk size, sleep schedule and nonce position |
 //! | `schedule` | when each hash of a paced miner is due |
-//! | `guest`, `throttle` | the limit on a guest of a paced network; its use for blocks on demand |
+//! | `guest`, `guest_share`, `throttle` | the limit on a guest of a paced network, its rate, and its blocks on demand |
 //! | `hash_rate` | moving average of the hash rate |
 //! | `benchmark`, `latency` | measurement of kernel hash rates and thread reaction times |
 
@@ -18,6 +18,7 @@ mod config;
 mod controller;
 mod duty_cycle;
 mod guest;
+mod guest_share;
 mod handle;
 mod hash_rate;
 mod latency;
@@ -35,8 +36,8 @@ pub(crate) use config::{HashRate, MinerConfigError};
 pub(crate) use controller::MinerError;
 pub use controller::{MinerTask, spawn};
 pub(super) use duty_cycle::{ChunkSize, NonceCursor};
-pub(crate) use guest::guest_share;
 pub use guest::{GuestDoesNotMine, GuestMining};
+pub(crate) use guest_share::guest_share;
 pub use handle::MinerHandle;
 pub(crate) use handle::MinerStatus;
 pub use latency::{LatencyStats, measure_latency};

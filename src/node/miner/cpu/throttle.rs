@@ -8,10 +8,12 @@ use std::time::{Duration, Instant};
 
 use quarry_core::primitives::BlockHeader;
 use quarry_core::sha256d::{HASHES_PER_NONCE, NonceRange, NonceScanner};
+use tokio::sync::Notify;
 
 use super::config::HashRate;
-use super::guest::{GuestDoesNotMine, GuestMining, guest_share};
-use super::handle::MinerHandle;
+use super::guest::GuestMining;
+use super::guest_share::guest_share;
+use super::shared_work::SharedWork;
 use crate::chain::ChainReader;
 
 /// The pause in which hashes fall due. It also delays the reaction to a new tip or a cancellation.
@@ -22,36 +24,36 @@ const MAX_LAG: Duration = Duration::from_secs(1);
 
 /// The hash rate limit of one call that generates blocks.
 pub(crate) struct Throttle<'a> {
-    miner: &'a MinerHandle,
+    limit: GuestMining,
+    shared: &'a SharedWork,
+    wake: &'a Notify,
     allowance: Allowance,
 }
 
 impl<'a> Throttle<'a> {
-    /// Returns the limit for a call on the node of `miner`, or `None` if that node has no limit.
-    pub(crate) fn of(miner: &'a MinerHandle) -> Result<Option<Self>, GuestDoesNotMine> {
-        match miner.guest() {
-            None => Ok(None),
-            Some(GuestMining::Off) => Err(GuestDoesNotMine),
-            Some(GuestMining::Share | GuestMining::Rate) => {
-                miner.shared.add_generator();
-                miner.wake.notify_one();
-                let allowance = Allowance::new(Instant::now());
-                Ok(Some(Self { miner, allowance }))
-            }
+    /// Takes over the rate of the CPU miner, whose controller `wake` notifies.
+    pub(super) fn new(limit: GuestMining, shared: &'a SharedWork, wake: &'a Notify) -> Self {
+        shared.add_generator();
+        wake.notify_one();
+        Self {
+            limit,
+            shared,
+            wake,
+            allowance: Allowance::new(Instant::now()),
         }
     }
 
     /// Hashes per second for this call.
     fn rate(&self, chain: &ChainReader) -> f64 {
         let share = guest_share(chain.spec(), &chain.parent_context()).get();
-        let total = if self.miner.guest() == Some(GuestMining::Rate) {
-            let requested = self.miner.requested_hash_rate().unwrap_or(HashRate::MAX);
+        let total = if self.limit == GuestMining::Rate {
+            let requested = self.shared.requested_rate().unwrap_or(HashRate::MAX);
             // A paused miner must not make the call wait for ever.
             requested.get().max(share)
         } else {
             share
         };
-        total / self.miner.shared.generators() as f64
+        total / self.shared.generators() as f64
     }
 
     /// Scans as much of `range` as is due, which may be nothing. Returns the number of nonces tried,
@@ -89,8 +91,8 @@ impl<'a> Throttle<'a> {
 
 impl Drop for Throttle<'_> {
     fn drop(&mut self) {
-        self.miner.shared.remove_generator();
-        self.miner.wake.notify_one();
+        self.shared.remove_generator();
+        self.wake.notify_one();
     }
 }
 
@@ -174,9 +176,9 @@ mod tests {
             let (miner, task) = mine(&node, config);
             miner.set_hash_rate(requested.parse().ok());
             let before = miner.target_hash_rate();
-            let first = Throttle::of(&miner).unwrap().unwrap();
+            let first = miner.throttle().unwrap().unwrap();
             assert_eq!(first.rate(chain), total);
-            let second = Throttle::of(&miner).unwrap().unwrap();
+            let second = miner.throttle().unwrap().unwrap();
             assert_eq!([first.rate(chain), second.rate(chain)], [total / 2.0; 2]);
             drop(first);
             assert_eq!(miner.target_hash_rate(), Some(HashRate::ZERO));

@@ -10,7 +10,7 @@ use quarry_core::primitives::BlockHash;
 use crate::chain::testing::key_hash;
 use crate::miner::testing::{Node, config, join, mine, sleep_briefly};
 use crate::miner::{
-    GenerateError, GenerateOptions, GuestMining, MinerConfig, MinerHandle, MinerTask, Throttle,
+    GenerateError, GenerateOptions, GuestMining, MinerConfig, MinerHandle, MinerTask,
     generate_block_throttled, generate_throttled,
 };
 
@@ -29,7 +29,7 @@ fn generate(
     cancel: &AtomicBool,
 ) -> Result<Vec<BlockHash>, GenerateError> {
     let options = GenerateOptions::new(key_hash(1), count);
-    let throttle = Throttle::of(miner).unwrap();
+    let throttle = miner.throttle().unwrap();
     generate_throttled(
         node.chain.handle(),
         None,
@@ -76,7 +76,7 @@ fn generation_waits_for_the_share_until_it_is_cancelled() {
             sleep_briefly();
             cancel.store(true, Ordering::Relaxed);
         });
-        let throttle = Throttle::of(&miner).unwrap();
+        let throttle = miner.throttle().unwrap();
         let chain = node.chain.handle();
         let block = generate_block_throttled(
             chain,

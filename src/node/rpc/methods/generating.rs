@@ -155,7 +155,9 @@ fn throttle(context: &RpcContext) -> Result<Option<Throttle<'_>>, RpcError> {
     let Some(miner) = &context.miner else {
         return Ok(None);
     };
-    Throttle::of(miner).map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))
+    miner
+        .throttle()
+        .map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))
 }
 
 /// Blocks are backdated only on the real clock.
