@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quarry_core::primitives::{Amount, Block, OutPoint, PubkeyHash, Transaction, Txid, coins_of};
+use quarry_core::primitives::{
+    Amount, Block, BlockHash, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
+};
 
 use super::{Detail, Received, TxStatus, TxStore, WalletBalances};
 
@@ -13,6 +15,12 @@ pub(crate) struct NaiveWallet {
     pub(crate) known: BTreeMap<Txid, Transaction>,
     /// Includes the rewards whose blocks the wallet saw being disconnected.
     pub(crate) abandoned: BTreeSet<Txid>,
+    /// Every other transaction that was ever in the chain or the mempool.
+    foreign: BTreeMap<Txid, Transaction>,
+    /// Those of `foreign` that the node's blocks have.
+    stored: BTreeSet<Txid>,
+    /// Those of `foreign` that the wallet need not know, because the node no longer has them.
+    forgotten: BTreeSet<Txid>,
     /// The wallet's outputs in `known`, with their values in satoshis.
     outputs: BTreeMap<OutPoint, u64>,
     /// The transactions of the chain and the mempool.
@@ -29,6 +37,21 @@ impl NaiveWallet {
     /// Starts on another chain without a reorg, as after a move to a new node.
     pub(crate) fn forget_chain(&mut self) {
         self.live.clear();
+    }
+
+    /// Allows the wallet to forget the transactions of others that no stored block has, as at a load.
+    pub(crate) fn forget_unstored(&mut self) {
+        let unstored = self
+            .foreign
+            .keys()
+            .filter(|txid| !self.stored.contains(*txid));
+        self.forgotten.extend(unstored);
+    }
+
+    /// Allows the wallet to forget all transactions of others, as on a node without the old blocks.
+    pub(crate) fn forget_stored(&mut self) {
+        self.stored.clear();
+        self.forget_unstored();
     }
 
     /// Looks at the chain, from height 1, and at the mempool, which lists parents first.
@@ -80,6 +103,10 @@ impl NaiveWallet {
         }
         if concerns_wallet {
             self.known.insert(txid, tx.clone());
+        } else {
+            self.foreign.insert(txid, tx.clone());
+            self.stored.extend(status.is_confirmed().then_some(txid));
+            self.forgotten.remove(&txid);
         }
         self.abandoned.remove(&txid);
         self.live.push((txid, inputs(tx), status));
@@ -103,6 +130,51 @@ impl NaiveWallet {
         found
     }
 
+    /// Returns the blocks that double-spend a transaction or any ancestor, lowest first. The search
+    /// does not pass the ancestors in `unknown`.
+    fn conflicting_blocks(&self, txid: Txid, unknown: &BTreeSet<Txid>) -> Vec<(BlockHash, u32)> {
+        let (mut needed, mut open) = (BTreeSet::new(), vec![txid]);
+        let mut visited = BTreeSet::new();
+        while let Some(txid) = open.pop() {
+            if let Some(tx) = self.known.get(&txid).or_else(|| self.foreign.get(&txid))
+                && self.live_status(&txid).is_none()
+                && !unknown.contains(&txid)
+                && visited.insert(txid)
+            {
+                needed.extend(inputs(tx));
+                open.extend(inputs(tx).iter().map(|point| point.txid));
+            }
+        }
+        self.live
+            .iter()
+            .filter(|(_, spent, _)| spent.iter().any(|point| needed.contains(point)))
+            .filter_map(|(.., status)| status.block())
+            .collect()
+    }
+
+    /// Returns the status that the store must have. It may have saved a true conflict of an ancestor
+    /// before it forgot that ancestor.
+    fn expected_status(&self, txid: &Txid, store: &TxStore) -> TxStatus {
+        let status = self.status(txid);
+        let Some(found) = store
+            .status(txid)
+            .and_then(|place| place.conflicting_block())
+        else {
+            return status;
+        };
+        let is_true = self
+            .conflicting_blocks(*txid, &BTreeSet::new())
+            .contains(&found);
+        let is_lowest = status
+            .conflicting_block()
+            .is_none_or(|(_, height)| found.1 < height);
+        if is_true && is_lowest {
+            TxStatus::Conflicted { with: Some(found) }
+        } else {
+            status
+        }
+    }
+
     fn inherits_abandonment(&self, txid: &Txid) -> bool {
         let is_dead = |it: &Txid| self.abandoned.contains(it);
         !is_dead(txid) && self.dead_lineage(*txid).iter().any(is_dead)
@@ -112,21 +184,24 @@ impl NaiveWallet {
         if let Some(status) = self.live_status(txid) {
             return status;
         }
+        let with = self
+            .conflicting_blocks(*txid, &self.forgotten)
+            .first()
+            .copied();
+        if with.is_some() {
+            return TxStatus::Conflicted { with };
+        }
         let lineage = self.dead_lineage(*txid);
         let needed: Vec<OutPoint> = lineage
             .iter()
             .flat_map(|it| inputs(&self.known[it]))
             .collect();
-        // `live` is in chain order, so this is the lowest conflict.
         let rival = self
             .live
             .iter()
             .find(|it| it.1.iter().any(|point| needed.contains(point)));
         let lacks_reward = lineage.iter().any(|it| self.known[it].is_coinbase());
-        match rival.map(|it| it.2) {
-            Some(TxStatus::Block { hash, height, .. }) => TxStatus::Conflicted {
-                with: Some((hash, height)),
-            },
+        match rival {
             _ if self.abandoned.contains(txid) || lacks_reward => TxStatus::Abandoned,
             Some(_) => TxStatus::Conflicted { with: None },
             None => TxStatus::Sent,
@@ -141,8 +216,11 @@ impl NaiveWallet {
 
     /// Asserts that the store has the same transactions, conflicts, coins and balances.
     pub(crate) fn assert_matches(&self, store: &TxStore, maturity: u32, context: &str) {
-        let statuses: BTreeMap<Txid, TxStatus> =
-            self.known.keys().map(|it| (*it, self.status(it))).collect();
+        let statuses: BTreeMap<Txid, TxStatus> = self
+            .known
+            .keys()
+            .map(|txid| (*txid, self.expected_status(txid, store)))
+            .collect();
         let found: BTreeMap<Txid, TxStatus> =
             store.history().map(|tx| (tx.txid, tx.place)).collect();
         assert_eq!(found, statuses, "{context}");

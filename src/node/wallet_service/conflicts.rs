@@ -1,11 +1,13 @@
-//! Finds the blocks that double-spend the non-wallet inputs of wallet transactions. Such a block
-//! may involve no wallet address, so a rescan skips it.
+//! Finds the blocks that double-spend the non-wallet inputs of wallet transactions, or the inputs of
+//! their ancestors. Such a block may involve no wallet address, so a rescan skips it.
 
-use quarry_core::primitives::Txid;
+use quarry_core::primitives::{OutPoint, Transaction, Txid};
 
 use super::active_chain::is_in_chain_of;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
+use super::side_blocks;
+use crate::chain::ChainReader;
 use crate::wallet::{BlockConflict, TxStore};
 
 /// Adds to the store the conflicts of `txids` that it has not seen.
@@ -17,17 +19,80 @@ pub(super) fn find_conflicts(
     let view = context.reader().view();
     for txid in txids {
         for point in tx_store.unchecked_inputs(txid) {
-            context.check_shutdown()?;
-            let Some(found) = db_read(view.spender(&point))? else {
-                continue;
-            };
-            let spender = found.tx.txid();
-            let conflict = BlockConflict::new(point, spender, (found.block, found.height));
-            // The store sees a block above its tip when it connects that block.
-            if spender != *txid && is_in_chain_of(context, tx_store.tip().0, &conflict) {
-                tx_store.add_conflicts(txid, [conflict]);
+            if let Some(spend) = find_spend(context, &view, tx_store, point)?
+                && spend.spender != *txid
+            {
+                tx_store.add_conflicts(txid, [spend]);
             }
         }
     }
+    for (point, known) in tx_store.ancestor_inputs(txids) {
+        let spend = match known {
+            Some(spend) => Some(spend),
+            None => find_spend(context, &view, tx_store, point)?,
+        };
+        if let Some(spend) = spend {
+            tx_store.add_ancestor_conflict(spend);
+        }
+    }
     Ok(())
+}
+
+/// Finds the spend of an output in the store's chain. The store sees a block above its tip when it
+/// connects that block.
+fn find_spend(
+    context: &WalletContext,
+    view: &ChainReader,
+    tx_store: &TxStore,
+    point: OutPoint,
+) -> Result<Option<BlockConflict>, Error> {
+    context.check_shutdown()?;
+    let Some(found) = db_read(view.spender(&point))? else {
+        return Ok(None);
+    };
+    let spend = BlockConflict::new(point, found.tx.txid(), (found.block, found.height));
+    Ok(is_in_chain_of(context, tx_store.tip().0, &spend).then_some(spend))
+}
+
+/// Adds to the store the ancestors that it needs among a new mempool transaction and the ancestors of
+/// that transaction. The mempool no longer has them when a block double-spends them.
+pub(super) fn trace_in_mempool(
+    context: &WalletContext,
+    tx_store: &mut TxStore,
+    tx: &Transaction,
+    txid: Txid,
+) {
+    let view = tx_store.unconfirmed_view(&txid);
+    let has_foreign_inputs = view.is_some_and(|view| view.fee.is_none());
+    let is_ancestor = tx_store.offer_ancestor(tx, txid);
+    if !has_foreign_inputs && !is_ancestor {
+        return;
+    }
+    let mut stack: Vec<Txid> = parents(tx).collect();
+    while let Some(txid) = stack.pop() {
+        if let Some(parent) = context.mempool.get_cached(&txid)
+            && tx_store.offer_ancestor(&parent, txid)
+        {
+            stack.extend(parents(&parent));
+        }
+    }
+}
+
+fn parents(tx: &Transaction) -> impl Iterator<Item = Txid> {
+    tx.inputs.iter().map(|input| input.previous_output.txid)
+}
+
+/// Adds to a new store the ancestors in the blocks that were disconnected before it existed.
+pub(super) fn trace_in_side_blocks(context: &WalletContext, tx_store: &mut TxStore) {
+    let view = context.reader().view();
+    let is_missing = |txid: &Txid| matches!(view.transaction(txid), Ok(None));
+    if !tx_store.unknown_parents().any(|txid| is_missing(&txid)) {
+        return;
+    }
+    // Blocks that cannot be read are no evidence.
+    for tx in side_blocks::transactions(&view).unwrap_or_default() {
+        if !tx.is_reward && tx_store.lacks_ancestor(tx.txid) && is_missing(&tx.txid) {
+            tx_store.add_ancestor(tx.txid, tx.inputs);
+        }
+    }
 }

@@ -23,7 +23,7 @@
 //! | `fate` | whether a payment has arrived, still can, or is lost, and the events and cursors that report it |
 //! | `idempotency`, `tagged` | the keys with which a payment is safe to retry; payments that are found by their tags |
 //! | `startup` | the list of wallets to load at startup |
-//! | `active_chain` | where a block or an address stands in the chain |
+//! | `active_chain`, `side_blocks` | where a block or an address stands in the chain; the blocks outside it |
 //! | `context`, `error` | the node services that wallets use; errors |
 
 mod abandoned;
@@ -50,6 +50,7 @@ pub(crate) mod psbt;
 mod rebroadcast;
 mod relatives;
 mod rescan;
+mod side_blocks;
 pub(crate) mod spend;
 mod spend_request;
 mod startup;

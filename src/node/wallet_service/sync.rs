@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::abandoned::adopt_abandoned;
 use super::active_chain::SETTLED_DEPTH;
-use super::conflicts::find_conflicts;
+use super::conflicts::{find_conflicts, trace_in_mempool, trace_in_side_blocks};
 use super::context::WalletContext;
 use super::discovery::Discovery;
 use super::error::Error;
@@ -36,12 +36,15 @@ use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
 /// Maximum passes of one sync. Another one follows if the wallet has gained addresses, or has
 /// submitted transactions to the mempool.
 const MAX_PASSES: u32 = 100;
-/// Delay before saving or syncing is tried again after a failure, such as a full disk.
-const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// How long a sync waits for the events of a tip that it has seen. Without them it must rescan, and load
 /// the whole mempool again.
 const TIP_EVENT_TIMEOUT: Duration = Duration::from_millis(100);
 const TIP_EVENT_POLL_INTERVAL: Duration = Duration::from_micros(200);
+
+/// Delay before saving or syncing is tried again after a failure, such as a full disk.
+fn retry_delay() -> Duration {
+    crate::limit(Duration::from_secs(10), Duration::from_millis(200))
+}
 
 /// A wallet's transaction store and the state needed to keep it in sync.
 pub(crate) struct SyncState {
@@ -158,6 +161,7 @@ impl SyncState {
             pruned_at: None,
         };
         made.finish_rescan(context, wallet);
+        trace_in_side_blocks(context, &mut made.tx_store);
         Ok(made)
     }
 
@@ -207,11 +211,12 @@ impl SyncState {
         self.rebroadcaster.retry_all();
     }
 
-    /// Saves the store's changes. A failure must not block the wallet, so it is only logged.
+    /// Saves the store's changes. A failure must not block the wallet, so it is logged, and only
+    /// holds back the reports of those changes.
     fn save(&mut self, context: &WalletContext, wallet: &mut Wallet) {
         if self
             .save_failed
-            .is_some_and(|at| at.elapsed() < RETRY_DELAY)
+            .is_some_and(|at| at.elapsed() < retry_delay())
         {
             return;
         }
@@ -245,6 +250,7 @@ impl SyncState {
         self.tx_store.clear_mempool();
         for (txid, tx, time) in context.mempool.transactions_blocking() {
             self.tx_store.add_mempool_tx(&tx, txid, time, &owns);
+            trace_in_mempool(context, &mut self.tx_store, &tx, txid);
         }
     }
 
@@ -369,6 +375,7 @@ impl SyncState {
             Event::Mempool(MempoolEvent::Added { tx, txid, .. }) => {
                 self.tx_store
                     .add_mempool_tx(tx, *txid, context.now(), &owns);
+                trace_in_mempool(context, &mut self.tx_store, tx, *txid);
                 false
             }
             Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
@@ -462,7 +469,7 @@ impl WalletService {
             let delay = if is_synced.await? {
                 REBROADCAST_INTERVAL.saturating_sub(last_rebroadcast.elapsed())
             } else {
-                RETRY_DELAY
+                retry_delay()
             };
             let next_trigger = async {
                 let pause = sleep(MIN_SYNC_INTERVAL);

@@ -19,7 +19,7 @@ pub(super) struct Entry {
     pub(super) sequence: u64,
     /// Cleared when the transaction enters the mempool or a block.
     pub(super) abandoned: bool,
-    /// The active chain's double spends of its non-wallet inputs.
+    /// The active chain's double spends of its non-wallet inputs, and of the inputs of its ancestors.
     pub(super) conflicts: Vec<BlockConflict>,
     /// Derived, like the status.
     pub(super) missing: Option<MissingAncestor>,

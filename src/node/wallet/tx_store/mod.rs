@@ -12,6 +12,7 @@
 //! - The confirmed UTXOs are the wallet's outputs that are unspent at `tip`.
 //! - A rescan followed by [`TxStore::restore`] rebuilds an equal store (W6 in `tests/faults.md`).
 
+mod ancestors;
 mod checkpoint;
 mod confirmed;
 mod entry;
@@ -29,6 +30,7 @@ mod unconfirmed;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use ancestors::Ancestors;
 pub(crate) use checkpoint::HistoryMark;
 use confirmed::Confirmed;
 use entry::Entry;
@@ -51,6 +53,7 @@ pub(crate) struct TxStore {
     tip: (BlockHash, u32),
     confirmed: Confirmed,
     unconfirmed: Unconfirmed,
+    ancestors: Ancestors,
     /// The inputs of each mempool transaction that concerns the wallet or conflicts with it.
     mempool: HashMap<Txid, Vec<OutPoint>>,
     /// The inverse of `mempool`.
@@ -74,6 +77,7 @@ impl TxStore {
             tip: (tip, height),
             confirmed: Confirmed::default(),
             unconfirmed: Unconfirmed::default(),
+            ancestors: Ancestors::default(),
             mempool: HashMap::new(),
             mempool_spends: HashMap::new(),
             reserved: HashMap::new(),
@@ -113,6 +117,7 @@ impl TxStore {
                 self.confirm(tx, place, height, owns);
             }
             self.record_double_spends(tx, (hash, height));
+            self.record_ancestor_conflicts(tx, (hash, height));
         }
         self.tip = (hash, height);
     }
@@ -142,6 +147,7 @@ impl TxStore {
         let (spent, made) = self.unreserved_values(&known);
         self.free = self.free.saturating_sub(spent) + made;
         self.confirmed.push(&known);
+        self.ancestors.remove_above(tx);
         self.remove_mempool_tx(&txid);
         let children = match before {
             Some(before) if known.is_coinbase && before.view.credits == known.credits => {
@@ -208,7 +214,12 @@ impl TxStore {
         self.tip = (block.header.prev_block, height.saturating_sub(1));
         let points = block.transactions.iter().flat_map(inputs);
         let losers = points.flat_map(|point| self.unconfirmed.spenders(point));
-        let mut affected: Vec<Txid> = losers.copied().unique().collect();
+        let txids: Vec<Txid> = block.transactions.iter().map(Transaction::txid).collect();
+        // These include the transactions whose ancestors the block double-spends.
+        let descendants = txids
+            .iter()
+            .flat_map(|txid| self.unconfirmed.double_spent_by(*txid));
+        let mut affected: Vec<Txid> = losers.chain(descendants).copied().unique().collect();
         for txid in &affected {
             if let Some(mut entry) = self.take(txid) {
                 entry.conflicts.retain(|conflict| conflict.block != *hash);
@@ -238,6 +249,7 @@ impl TxStore {
                 });
             }
         }
+        self.add_ancestors_in(block, &txids);
         self.update(affected);
         // Spends of the coinbase are abandoned now. The mempool may report their removal only after
         // the block has returned.

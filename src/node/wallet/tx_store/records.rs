@@ -27,7 +27,7 @@ pub(crate) struct TxRecord {
 pub(crate) struct BlockConflict {
     txid: Txid,
     vout: u32,
-    pub(super) spender: Txid,
+    pub(crate) spender: Txid,
     pub(crate) block: BlockHash,
     pub(crate) height: u32,
 }
@@ -101,6 +101,11 @@ impl TxStore {
         });
         let all = txids.iter().filter_map(|txid| self.transaction(txid));
         all.map(Cow::into_owned).collect()
+    }
+
+    /// Returns whether any record must be saved.
+    pub(crate) fn has_unsaved(&mut self) -> bool {
+        !self.unsaved.is_empty() || !self.confirmed.unsaved(1).is_empty()
     }
 
     /// Returns the txid of the tip's reward, if its record must be saved.

@@ -122,16 +122,30 @@ impl TxStore {
     pub(crate) fn wallet_conflicts(&self, tx: &WalletTx) -> BTreeSet<Txid> {
         let mut found = BTreeSet::new();
         if let Some(entry) = self.unconfirmed.get(&tx.txid) {
-            found.extend(entry.conflicts.iter().map(|conflict| conflict.spender));
+            found.extend(self.confirmed_rivals(entry));
             found.extend(inputs(&entry.tx).flat_map(|point| self.all_spenders(point)));
         } else {
-            found.extend(self.unconfirmed.double_spent_by(tx.txid));
+            let losers = self.unconfirmed.double_spent_by(tx.txid);
+            for entry in losers.filter_map(|txid| self.unconfirmed.get(txid)) {
+                if self.confirmed_rivals(entry).any(|rival| rival == tx.txid) {
+                    found.insert(entry.view.txid);
+                }
+            }
             for (point, _) in &tx.debits {
                 found.extend(self.unconfirmed.spenders(*point));
             }
         }
         found.retain(|txid| *txid != tx.txid && self.status(txid).is_some());
         found
+    }
+
+    /// Returns the confirmed transactions that spend a non-wallet input of `entry` itself.
+    fn confirmed_rivals(&self, entry: &Entry) -> impl Iterator<Item = Txid> {
+        let direct = entry.conflicts.iter().filter(move |conflict| {
+            let mut spenders = self.unconfirmed.spenders(conflict.outpoint());
+            spenders.any(|txid| *txid == entry.view.txid)
+        });
+        direct.map(|conflict| conflict.spender)
     }
 
     /// Returns the mempool transactions that conflict with a transaction or with its ancestors.

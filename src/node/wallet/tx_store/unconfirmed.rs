@@ -218,7 +218,7 @@ impl Unconfirmed {
         inputs(&entry.tx).filter_map(|point| self.get(&point.txid))
     }
 
-    /// Returns the transactions whose non-wallet inputs the confirmed transaction `txid` spends.
+    /// Returns the transactions that have a [`BlockConflict`] with the confirmed transaction `txid`.
     pub(super) fn double_spent_by(&self, txid: Txid) -> impl Iterator<Item = &Txid> {
         let pairs = self.double_spends.range((txid, Txid::ZERO)..);
         pairs.map_while(move |(spender, loser)| (*spender == txid).then_some(loser))

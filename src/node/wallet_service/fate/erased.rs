@@ -3,20 +3,16 @@
 
 use std::collections::HashMap;
 
-use itertools::Itertools;
-use quarry_core::primitives::{Block, BlockHash, Transaction, Txid};
+use quarry_core::primitives::{Transaction, Txid};
 
 use crate::chain::ChainReader;
-use crate::storage::{BodyState, StorageError};
-
-/// How many transactions outside the active chain are searched for the ancestors of a receipt. With
-/// more, the first query after a reorg takes longer. With fewer, more losses stay unproven.
-const MAX_TRANSACTIONS: usize = 100_000;
+use crate::storage::StorageError;
+use crate::wallet_service::side_blocks;
 
 /// Whether the node has disconnected the block of a reward that the active chain lacks.
 pub(super) fn is_erased_reward(reader: &ChainReader, reward: &Transaction) -> bool {
     let has_reward = |at| {
-        let block = disconnected(reader, at).ok().flatten();
+        let block = side_blocks::read(reader, at).ok().flatten();
         block.is_some_and(|it| it.transactions.first() == Some(reward))
     };
     let sides = height_of(reward).and_then(|at| reader.side_headers(at..at.saturating_add(1)).ok());
@@ -32,21 +28,6 @@ fn height_of(reward: &Transaction) -> Option<u32> {
             Some(bytes.fold(0, |height, byte| (height << 8) | u32::from(*byte)))
         }
         _ => None,
-    }
-}
-
-/// Reads a block outside the active chain, unless it belongs to a download in progress.
-fn disconnected(
-    reader: &ChainReader,
-    (height, hash): (u32, BlockHash),
-) -> Result<Option<Block>, StorageError> {
-    match reader.header_info(&hash).map(|it| it.state) {
-        Some(BodyState::Stored)
-            if reader.ancestor(&reader.best_header().hash, height) == Some(hash) =>
-        {
-            Ok(None)
-        }
-        _ => reader.block_at(&hash, height),
     }
 }
 
@@ -78,27 +59,16 @@ impl ErasedRewards {
 }
 
 fn search(reader: &ChainReader) -> Result<HashMap<Txid, Txid>, StorageError> {
-    let mut newest_first = Vec::new();
-    // Each block has at least one transaction.
-    for entry in reader
-        .side_headers(0..u32::MAX)?
-        .tail(MAX_TRANSACTIONS)
-        .rev()
-    {
-        if newest_first.len() < MAX_TRANSACTIONS
-            && let Some(block) = disconnected(reader, entry?)?
-        {
-            newest_first.extend(block.transactions.iter().rev().map(|tx| {
-                let parents = tx.inputs.iter().map(|it| it.previous_output.txid);
-                (tx.txid(), tx.is_coinbase(), parents.collect_vec())
-            }));
-        }
-    }
     let mut rewards = HashMap::new();
-    for (txid, is_reward, parents) in newest_first.into_iter().rev() {
-        let inherited = parents.iter().find_map(|it| rewards.get(it).copied());
-        let reward = if is_reward { Some(txid) } else { inherited };
-        rewards.extend(reward.map(|reward| (txid, reward)));
+    for tx in side_blocks::transactions(reader)?.into_iter().rev() {
+        let mut parents = tx.inputs.iter().map(|point| point.txid);
+        let inherited = parents.find_map(|parent| rewards.get(&parent).copied());
+        let reward = if tx.is_reward {
+            Some(tx.txid)
+        } else {
+            inherited
+        };
+        rewards.extend(reward.map(|reward| (tx.txid, reward)));
     }
     Ok(rewards)
 }

@@ -135,6 +135,7 @@ impl World {
         }
         self.node = node;
         self.naive.forget_chain();
+        self.naive.forget_stored();
     }
 
     fn step(&mut self) {
@@ -181,6 +182,7 @@ impl World {
                 self.node.call("unloadwallet", json!([""]));
                 self.mine_rival();
                 self.node.call("loadwallet", json!([""]));
+                self.naive.forget_unstored();
             }
             _ => {
                 let set = self.with_wallet(|open| open.tx_store.abandon_set(&txid));

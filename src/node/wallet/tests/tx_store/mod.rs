@@ -42,6 +42,8 @@ struct Model {
     history: Vec<TxRecord>,
     /// The chain before the last reorg or reset.
     stale: Vec<Block>,
+    /// Every transaction that was in a block or in the mempool, parents first.
+    seen: Vec<Transaction>,
     store: TxStore,
     salt: u32,
 }
@@ -54,6 +56,7 @@ impl Model {
             sent: Vec::new(),
             history: Vec::new(),
             stale: Vec::new(),
+            seen: Vec::new(),
             store: TxStore::new(BlockHash::ZERO, 0, MATURITY),
             salt: 0,
         }
@@ -319,6 +322,19 @@ impl Model {
         }
     }
 
+    /// Offers the mempool's transactions as ancestors, as the node does when they arrive.
+    fn trace_ancestors(&mut self) {
+        for tx in self.pool.iter().rev() {
+            self.store.offer_ancestor(tx, tx.txid());
+        }
+        let confirmed = self.blocks.iter().flat_map(|block| &block.transactions);
+        for tx in confirmed.chain(&self.pool) {
+            if !self.seen.contains(tx) {
+                self.seen.push(tx.clone());
+            }
+        }
+    }
+
     fn unsaved_records(&self) -> Vec<TxRecord> {
         let read = |(hash, _): (BlockHash, u32), index: u32| {
             let block = self.blocks.iter().find(|block| block.hash() == hash);
@@ -381,6 +397,17 @@ impl Model {
                 .filter_map(|it| spends.get(it))
             {
                 store.add_conflicts(&txid, [*conflict]);
+            }
+        }
+        for tx in self.seen.iter().rev() {
+            let is_confirmed = |block: &Block| block.transactions.contains(tx);
+            if !self.blocks.iter().any(is_confirmed) {
+                store.offer_ancestor(tx, tx.txid());
+            }
+        }
+        for (point, _) in store.ancestor_inputs(&store.unconfirmed_txids()) {
+            if let Some(spend) = spends.get(&point) {
+                store.add_ancestor_conflict(*spend);
             }
         }
         store
@@ -483,6 +510,7 @@ proptest! {
                     }
                 }
             }
+            model.trace_ancestors();
             model.save();
             naive.observe(&model.blocks, &model.pool, &owns);
             naive.assert_matches(&model.store, MATURITY, "the live store");
