@@ -323,6 +323,7 @@ impl From<wallet_service::Error> for RpcError {
             | Error::IdFailed { .. }
             | Error::RepeatsWaiting { .. }
             | Error::Rescanning
+            | Error::Unsaved
             | Error::ShuttingDown
             | Error::PrivateKeysDisabled
             | Error::Conflict(_)

@@ -52,6 +52,10 @@ pub enum Error {
         "the cursor is not from this wallet's history: it belongs to another wallet or network, or a reset or a restore has replaced that history; discard the states that you have kept, and start without a cursor"
     )]
     ForeignCursor,
+    #[error(
+        "cannot write the wallet's history, so its changes are held back; the node's log has the cause, such as a full disk"
+    )]
+    Unsaved,
     #[error("Transaction not eligible for abandonment")]
     NotAbandonable,
     #[error(

@@ -183,7 +183,7 @@ impl LoadedWallet {
     /// that reports the next change, unless that is a new tip. Blocking.
     ///
     /// # Errors
-    /// The wallet cannot be opened or synced.
+    /// The wallet cannot be opened or synced, or its changes cannot be saved.
     pub(super) fn follow<T>(
         &self,
         context: &WalletContext,
@@ -208,15 +208,19 @@ impl LoadedWallet {
         let mut reporter = state.reporter.take();
         let result = state.with(&self.inner.path, context, |open| {
             let reporter = reporter.get_or_insert_with(|| Reporter::new(context, open, start));
+            // After a restart, the wallet could not report the end of a payment that it has not saved.
+            if open.tx_store.has_unsaved() {
+                return Err(Error::Unsaved);
+            }
             let before = reporter.changes.position();
             events.extend(reporter.update(context, open, self.name()));
             if reporter.changes.position() != before {
                 self.inner.followers.send_replace(());
             }
-            read(open, &mut reporter.changes)
+            Ok(read(open, &mut reporter.changes))
         });
         state.reporter = reporter;
-        result
+        result?
     }
 
     /// Syncs the wallet, and rebroadcasts its pending transactions if requested. Adds its events to
@@ -238,12 +242,13 @@ impl LoadedWallet {
         // The first sync has processed the evictions that would pause a transaction again.
         if should_rebroadcast && let Some(sync_state) = &mut state.sync_state {
             sync_state.rebroadcaster.retry_all();
-            synced = state.with(path, context, |_| ());
+            synced = state.with(path, context, |_| ()).and(synced);
         }
         let had_failed = std::mem::replace(&mut state.has_sync_failed, synced.is_err());
         match &synced {
             Ok(()) if had_failed => log::info!(wallet, "the wallet is in sync again"),
-            Ok(()) | Err(Error::ShuttingDown) => {}
+            // A failure to save is logged where it happens.
+            Ok(()) | Err(Error::ShuttingDown | Error::Unsaved) => {}
             Err(error) if had_failed => log::debug!(wallet, %error, "wallet sync failed again"),
             Err(error) => {
                 log::warn!(wallet, %error, "cannot sync the wallet or rebroadcast its transactions; will retry");

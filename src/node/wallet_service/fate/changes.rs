@@ -7,10 +7,10 @@ use std::borrow::Cow;
 
 use hashlink::LinkedHashMap;
 use itertools::Itertools;
-use quarry_core::primitives::{Txid, sha256, unix_now};
+use quarry_core::primitives::{BlockHash, Txid, sha256, unix_now};
 
 use super::cursor::{Cursor, HistoryEnd, LogPosition, Since};
-use crate::wallet::{TxStatus, WalletTx};
+use crate::wallet::{TxStatus, TxStore, WalletTx};
 use crate::wallet_service::active_chain::{SETTLED_DEPTH, is_used_up_to, last_active};
 use crate::wallet_service::{Error, OpenWallet, WalletContext};
 
@@ -84,6 +84,7 @@ impl ChangeLog {
             imports: open.wallet.import_count(),
             history: self.synced_history(open)?,
             position: self.position,
+            next_height: None,
         };
         let cursor = match since {
             Since::Start => None,
@@ -115,31 +116,53 @@ impl ChangeLog {
             }
             cursor => cursor,
         };
-        let fork = cursor
-            .map_or(0, |it| self.fork(context, it))
-            .min(store.tip().1);
-        let is_same_chain = cursor.is_some_and(|it| it.block == store.tip() && fork == it.block.1);
-        let depth = if is_same_chain { 1 } else { confirmations };
-        let lowest = fork.saturating_add(2).saturating_sub(depth);
+        let mut lowest = 0;
+        if let Some(cursor) = cursor {
+            (lowest, next.block) = self.resume(context, store, cursor, confirmations);
+        }
         if let Some(cursor) = cursor.filter(|_| seen.is_none()) {
             payments.extend(found_below(open, cursor, lowest)?);
         }
         let mut previous = None;
         for (count, tx) in store.payments_since(lowest).enumerate() {
-            let block = tx.place.block();
-            if let Some(last @ (_, height)) = previous
-                && count >= page_size()
-                && previous != block
-                && height > fork
-            {
-                next.block = last;
+            let height = tx.place.block().map(|(_, height)| height);
+            if count >= page_size() && height != previous {
+                next.next_height = height;
                 break;
             }
-            previous = block;
+            previous = height;
             payments.push(Cow::Owned(tx));
         }
         payments.extend(pending);
         Ok((payments, next))
+    }
+
+    /// Returns the height from which confirmed payments are listed for a cursor, and the tip as of
+    /// which the client then knows them.
+    fn resume(
+        &self,
+        context: &WalletContext,
+        store: &TxStore,
+        cursor: &Cursor,
+        confirmations: u32,
+    ) -> (u32, (BlockHash, u32)) {
+        let tip = store.tip();
+        let fork = self.fork(context, cursor).min(tip.1);
+        // The client may have seen blocks above its cursor's, which a reorg has removed since.
+        let latest_reorg = self.forks.last().map(|(number, _)| *number);
+        let has_reorg = fork != cursor.block.1 || latest_reorg > self.number_of(cursor);
+        let is_same_chain = cursor.block == tip && !has_reorg;
+        let depth = if is_same_chain { 1 } else { confirmations };
+        let lowest_changed = fork.saturating_add(2).saturating_sub(depth);
+        match cursor.next_height {
+            Some(height) if height <= lowest_changed => (height, tip),
+            // New blocks have changed the earlier pages. The next list has those changes, because a
+            // list that went back after each block might never end.
+            Some(height) if !has_reorg && store.payments_since(height).next().is_some() => {
+                (height, cursor.block)
+            }
+            Some(_) | None => (lowest_changed, tip),
+        }
     }
 
     /// Returns the number of the last change that a cursor includes, if the cursor is from this log.

@@ -9,7 +9,7 @@ use quarry_core::primitives::BlockHash;
 /// What a client knows of a wallet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Cursor {
-    /// The last block whose payments it knows, and the height of that block.
+    /// The tip as of which it knows the confirmed payments, and the height of that block.
     pub(super) block: (BlockHash, u32),
     /// The number up to which it has heard of confirmations.
     pub(super) confirmations: u32,
@@ -17,6 +17,8 @@ pub(crate) struct Cursor {
     pub(super) imports: usize,
     pub(super) history: HistoryEnd,
     pub(super) position: LogPosition,
+    /// The height at which its list continues, if that was cut short.
+    pub(super) next_height: Option<u32>,
 }
 
 /// Identifies the start of a wallet's history on one network.
@@ -46,7 +48,7 @@ pub(crate) enum Since {
 
 impl Since {
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let fields = match text.trim() {
+        let mut fields = match text.trim() {
             "" => return Some(Self::Start),
             "now" => return Some(Self::Now),
             text => text.split('-'),
@@ -60,7 +62,8 @@ impl Since {
             digest,
             log,
             change,
-        ] = fields.collect_array()?;
+        ] = fields.next_array()?;
+        let next_height = fields.at_most_one().ok()?;
         Some(Self::Cursor(Cursor {
             block: (hash.parse().ok()?, height.parse().ok()?),
             confirmations: confirmations.parse().ok()?,
@@ -73,6 +76,7 @@ impl Since {
                 log: u64::from_str_radix(log, 16).ok()?,
                 change: change.parse().ok()?,
             },
+            next_height: next_height.map(str::parse).transpose().ok()?,
         }))
     }
 }
@@ -86,7 +90,11 @@ impl fmt::Display for Cursor {
         write!(
             f,
             "{height}-{hash}-{confirmations}-{imports}-{length}-{digest:x}-{log:x}-{change}"
-        )
+        )?;
+        match self.next_height {
+            Some(next_height) => write!(f, "-{next_height}"),
+            None => Ok(()),
+        }
     }
 }
 
@@ -109,13 +117,24 @@ mod tests {
                 log: 0xcd,
                 change: 7,
             },
+            next_height: None,
         };
         assert_eq!(cursor.to_string(), text);
         assert_eq!(
             Since::parse(&format!("{text}\r\n")),
             Some(Since::Cursor(cursor))
         );
-        for invalid in ["12", &text[..text.len() - 1], &format!("{text}-1"), "é"] {
+        let in_list = Cursor {
+            next_height: Some(5),
+            ..cursor
+        };
+        assert_eq!(in_list.to_string(), format!("{text}-5"));
+        assert_eq!(
+            Since::parse(&in_list.to_string()),
+            Some(Since::Cursor(in_list))
+        );
+        let [empty, long] = ["-", "-5-1"].map(|end| format!("{text}{end}"));
+        for invalid in ["12", &text[..text.len() - 1], &empty, &long, "é"] {
             assert_eq!(Since::parse(invalid), None, "{invalid}");
         }
     }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use serde_json::{Value, json};
 
 use super::states::EXTERNAL;
 use crate::rpc::tests::Node;
+use crate::wallet_service::fate::Direction;
 
 /// A client that keeps the state of each payment.
 #[derive(Clone)]
@@ -58,7 +59,7 @@ impl Follower {
         payments.iter().map(describe).collect()
     }
 
-    fn poll(&mut self, node: &Node) -> Vec<String> {
+    pub(super) fn poll(&mut self, node: &Node) -> Vec<String> {
         self.wait(node, 0)
     }
 
@@ -219,8 +220,8 @@ fn no_failure_is_reported_before_the_node_has_the_blocks() {
     });
 }
 
-#[test]
-fn long_list_ends_with_a_block_and_continues() {
+/// A node whose wallet `shop` has three payments in each of the blocks 4 to 7.
+fn node_with_two_pages() -> Node {
     let (node, shop) = node_and_shop();
     for amount in 1..=12 {
         pay(&node, &shop, amount);
@@ -228,12 +229,96 @@ fn long_list_ends_with_a_block_and_continues() {
             node.mine_elsewhere(1);
         }
     }
+    node
+}
+
+#[test]
+fn long_list_ends_with_a_block_and_has_each_payment_once() {
+    let node = node_with_two_pages();
+    for confirmations in [1, 3, 100] {
+        let mut follower = Follower::new("shop", confirmations);
+        assert_eq!([(); 3].map(|()| follower.poll(&node).len()), [9, 3, 0]);
+        follower.assert_catches_up(&node, "in pages");
+        follower.cursor = json!("now");
+        assert!(follower.wait(&node, 600).is_empty() && follower.poll(&node).is_empty());
+    }
+}
+
+#[test]
+fn long_list_reaches_its_end_although_a_block_arrives_before_each_call() {
+    let node = node_with_two_pages();
+    for (confirmations, expected) in [(1, [9, 3, 0, 0]), (100, [9, 3, 9, 3])] {
+        let mut follower = Follower::new("shop", confirmations);
+        let lengths = [(); 4].map(|()| {
+            node.mine_elsewhere(1);
+            follower.poll(&node).len()
+        });
+        assert_eq!(lengths, expected);
+        follower.assert_catches_up(&node, "after the last block");
+    }
+}
+
+#[test]
+fn reorg_or_reload_between_two_pages_loses_no_change() {
+    for (confirmations, is_reloaded) in [(1, false), (1, true), (100, false), (100, true)] {
+        let node = node_with_two_pages();
+        let mut follower = Follower::new("shop", confirmations);
+        assert_eq!(follower.poll(&node).len(), 9);
+        node.fork_at(5);
+        node.mine_elsewhere(1);
+        if is_reloaded {
+            node.reload("shop");
+        }
+        follower.assert_catches_up(&node, &format!("{confirmations} {is_reloaded}"));
+    }
+}
+
+#[test]
+fn confirmation_that_a_client_saw_above_its_cursor_is_taken_back() {
+    let (node, shop) = node_and_shop();
+    pay(&node, &shop, 2);
+    node.mine_elsewhere(1);
+    let mut follower = Follower::new("shop", 2);
+    assert_eq!(follower.poll(&node), ["2 confirmed 1"]);
+    let block = node.mine_elsewhere(1)[0].take();
+    follower.poll_and_crash(&node);
+    node.call("invalidateblock", json!([block]));
+    assert_eq!(follower.poll(&node), ["2 confirmed 1"]);
+}
+
+#[test]
+fn change_is_held_back_until_the_history_has_it() {
+    let (node, shop) = node_and_shop();
     let mut follower = Follower::new("shop", 1);
-    assert_eq!([(); 3].map(|()| follower.poll(&node).len()), [9, 3, 0]);
-    follower.assert_catches_up(&node, "in pages");
-    Follower::new("shop", 100).assert_catches_up(&node, "with every page inside the depth");
-    follower.cursor = json!("now");
-    assert!(follower.wait(&node, 600).is_empty() && follower.poll(&node).is_empty());
+    assert!(follower.poll(&node).is_empty());
+    let (wallets, context) = (&node.context.wallet, node.context.wallet_context());
+    let mut events = wallets.subscribe();
+    let mut has_receipt_event = || {
+        let batch = events.try_recv().unwrap_or_default();
+        batch
+            .iter()
+            .any(|event| event.direction == Direction::Received)
+    };
+    let history = node.dir.path().join("wallets/shop.json.history");
+    fs::create_dir(&history).unwrap();
+    pay(&node, &shop, 2);
+    let params = json!([follower.cursor, 1, 0]);
+    assert_eq!(
+        node.wallet_error_code("shop", "listpaymentchanges", params),
+        -4
+    );
+    assert!(!wallets.sync(&context, false));
+    assert!(!has_receipt_event());
+
+    fs::remove_dir(&history).unwrap();
+    let begun = Instant::now();
+    while !wallets.sync(&context, false) {
+        assert!(begun.elapsed() < Duration::from_secs(60));
+        thread::sleep(Duration::from_millis(20));
+    }
+    assert!(has_receipt_event());
+    assert_eq!(follower.poll(&node), ["2 pending 0"]);
+    assert_eq!(fs::read_to_string(history).unwrap().lines().count(), 1);
 }
 
 #[test]
