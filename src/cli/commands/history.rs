@@ -79,7 +79,7 @@ pub(super) fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> St
         several => format!("{} addresses", several.len()),
     };
     let what = match payment.direction {
-        Direction::Sent => format!("Sent {amount} to {addresses}"),
+        Direction::Sent => format!("Sent {amount} to {addresses}{}", describe_own_part(payment)),
         Direction::Received => format!("Received {amount} at {addresses}"),
         Direction::Internal => format!("Moved {amount} within the wallet, to {addresses}"),
     };
@@ -106,6 +106,18 @@ pub(super) fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> St
     format!("{what}{fee}, {age} ago: {state}\n  {txid}{id}")
 }
 
+/// Describes what a payment to others also pays to the wallet's own addresses.
+fn describe_own_part(payment: &PaymentEntry) -> String {
+    let addresses = match payment.received.as_slice() {
+        [] => return String::new(),
+        [only] => only.address.clone(),
+        several => format!("{} addresses", several.len()),
+    };
+    let amounts = payment.received.iter().map(|received| received.amount.0);
+    let amount = Amount::checked_sum(amounts).unwrap_or(Amount::MAX);
+    format!(", and moved {amount} within the wallet, to {addresses}")
+}
+
 fn describe_rewards(rewards: &RewardTotals) -> String {
     let (blocks, amount) = (count(rewards.count, "block"), rewards.amount.0);
     let kept = format!("Rewards: {amount} from {blocks}.");
@@ -124,10 +136,24 @@ mod tests {
     fn payment_is_not_called_lost_while_blocks_are_missing() {
         let payment = serde_json::from_value(json!({
             "txid": "11".repeat(32), "direction": "sent", "addresses": ["1A"], "amount": 1,
-            "fee": null, "time": 0, "confirmations": 0, "state": "lost", "reason": "of a reorg",
+            "received": [], "fee": null, "time": 0, "confirmations": 0, "state": "lost",
+            "reason": "of a reorg",
         }))
         .unwrap();
         assert!(describe(&payment, 0, false).contains(": LOST, because of a reorg\n"));
         assert!(describe(&payment, 0, true).contains(": unknown until the node has all blocks\n"));
+    }
+
+    #[test]
+    fn payment_to_others_also_names_the_own_address_that_it_pays() {
+        let payment = serde_json::from_value(json!({
+            "txid": "11".repeat(32), "direction": "sent", "addresses": ["1A"], "amount": 1,
+            "received": [{ "address": "1B", "amount": 2, "label": "" }],
+            "fee": null, "time": 0, "confirmations": 0, "state": "pending", "reason": null,
+        }))
+        .unwrap();
+        let text = describe(&payment, 0, false);
+        let expected = "Sent 1 to 1A, and moved 2 within the wallet, to 1B, ";
+        assert!(text.starts_with(expected), "{text}");
     }
 }

@@ -45,5 +45,5 @@ pub use utxo::{GetTxOut, ScanTxOutSet};
 pub(crate) use wallet::WalletBalances;
 pub use wallet::{
     Direction, GetAddressBalance, GetBalances, GetWalletBalance, ListPaymentChanges, ListPayments,
-    MergeOutputs, PaymentEntry, PaymentState, RewardTotals, SendFrom, UnspentEntry,
+    MergeOutputs, PaymentEntry, PaymentState, ReceivedAmount, RewardTotals, SendFrom, UnspentEntry,
 };

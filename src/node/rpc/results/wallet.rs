@@ -106,6 +106,7 @@ pub struct PaymentEntry {
     pub direction: Direction,
     pub addresses: Vec<String>,
     pub amount: DecimalAmount,
+    pub received: Vec<ReceivedAmount>,
     #[serde(deserialize_with = "nullable")]
     pub fee: Option<DecimalAmount>,
     pub time: u64,
@@ -124,6 +125,15 @@ impl PaymentEntry {
     pub fn describe_state(&self) -> String {
         self.state.describe(self.reason.as_deref())
     }
+}
+
+/// What a payment pays to one address of the wallet, apart from change.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ReceivedAmount {
+    pub address: String,
+    pub amount: DecimalAmount,
+    /// Empty if the address has none.
+    pub label: String,
 }
 
 /// A wallet's rewards in the active chain, and those outside it.

@@ -1,6 +1,7 @@
 //! Who pays how much to whom in a wallet transaction.
 
-use quarry_core::primitives::Amount;
+use hashlink::LinkedHashMap;
+use quarry_core::primitives::{Amount, PubkeyHash};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -60,23 +61,57 @@ impl Effect {
     }
 }
 
-/// Returns the outputs of a payment to the wallet itself, except its change: the last of several
-/// outputs that goes to a change address, or back to an address that pays.
-fn without_change(open: &OpenWallet<'_>, tx: &WalletTx) -> Vec<Payee> {
-    let is_change = |it: &Payee| {
-        open.is_change(&it.hash)
-            || tx
-                .debits
-                .iter()
-                .any(|(_, coin)| coin.pubkey_hash == it.hash)
+/// Returns what a transaction pays to each address of the wallet, apart from change, in output order.
+pub(crate) fn received_by_address(
+    open: &OpenWallet<'_>,
+    tx: &WalletTx,
+) -> Vec<(PubkeyHash, Amount)> {
+    let is_joint = tx.fee.is_none() && !tx.debits.is_empty();
+    let mut outputs = if tx.is_outgoing() && !is_joint {
+        without_change(open, tx)
+    } else {
+        tx.credits.to_vec()
     };
+    // Only the wallet's own transactions have its change.
+    if tx.is_outgoing() {
+        outputs.retain(|output| !open.is_change(&output.hash));
+    }
+    let mut received = LinkedHashMap::new();
+    for output in outputs {
+        let earlier = received.get(&output.hash).copied().unwrap_or(0);
+        received.replace(output.hash, earlier + output.value.units());
+    }
+    // Where others have added inputs, one output may hold both their payment and the wallet's change.
+    if is_joint {
+        for (_, coin) in &tx.debits {
+            if let Some(units) = received.get_mut(&coin.pubkey_hash) {
+                *units = units.saturating_sub(coin.value.units());
+            }
+        }
+    }
+    received
+        .into_iter()
+        .filter(|(_, units)| *units > 0 || !is_joint)
+        .map(|(hash, units)| (hash, Amount::from_units(units).unwrap_or(Amount::MAX)))
+        .collect()
+}
+
+/// Returns the wallet's outputs of its own transaction, except the change. That is the last of several
+/// outputs that goes to a change address, or else the last that goes back to an address that pays.
+fn without_change(open: &OpenWallet<'_>, tx: &WalletTx) -> Vec<Payee> {
     let mut outputs = tx.credits.to_vec();
-    if let Some(at) = outputs
+    let is_returned = |output: &Payee| {
+        let mut coins = tx.debits.iter();
+        coins.any(|(_, coin)| coin.pubkey_hash == output.hash)
+    };
+    let change = outputs
         .iter()
-        .rposition(is_change)
-        .filter(|_| outputs.len() > 1)
+        .rposition(|output| open.is_change(&output.hash))
+        .or_else(|| outputs.iter().rposition(is_returned));
+    if let Some(index) = change
+        && outputs.len() + tx.payees.len() > 1
     {
-        outputs.remove(at);
+        outputs.remove(index);
     }
     outputs
 }

@@ -13,7 +13,7 @@ use std::fmt;
 pub(crate) use changes::ChangeLog;
 pub(crate) use cursor::Since;
 pub use effect::Direction;
-pub(crate) use effect::Effect;
+pub(crate) use effect::{Effect, received_by_address};
 pub(super) use erased::ErasedRewards;
 pub use events::PaymentEvent;
 pub(super) use events::Reporter;

@@ -8,11 +8,13 @@ use tokio::time::sleep;
 
 use crate::rpc::error::RpcError;
 use crate::rpc::results::{
-    DecimalAmount, ListPaymentChanges, ListPayments, PaymentEntry, RewardTotals,
+    DecimalAmount, ListPaymentChanges, ListPayments, PaymentEntry, ReceivedAmount, RewardTotals,
 };
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::wallet::{Total, WalletTx};
-use crate::wallet_service::fate::{ChangeLog, Effect, Fate, PaymentState, Since, id_of};
+use crate::wallet_service::fate::{
+    ChangeLog, Effect, Fate, PaymentState, Since, id_of, received_by_address,
+};
 use crate::wallet_service::{Error, NextChange, OpenWallet, idempotency};
 
 /// The longest wait for a change, in seconds, so that a vanished client cannot hold a connection forever.
@@ -26,9 +28,11 @@ pub(crate) const GETPAYMENT: Method = Method {
     description: "Quarry: returns the state of a payment of the wallet, which need not be loaded. \
         `direction` is sent, received or internal. `state` is confirmed, pending (in the mempool), \
         waiting, dropped, replaced or lost; the last four have a `reason`. If others have added \
-        inputs, `amount` is the net amount.",
+        inputs, `amount` is the net amount. Whatever the direction, `received` has each address of \
+        the wallet that the transaction pays, apart from change.",
     result: "{\"txid\": \"hex\", \"direction\": \"str\", \"addresses\": [\"str\", ...], \
-        \"amount\": n, \"fee\": n|null, \"time\": n, \"confirmations\": n, \"state\": \"str\", \
+        \"amount\": n, \"received\": [{\"address\": \"str\", \"amount\": n, \"label\": \"str\"}, ...], \
+        \"fee\": n|null, \"time\": n, \"confirmations\": n, \"state\": \"str\", \
         \"reason\": \"str\"|null, \"replaced_by\"?: \"hex\", \"id\"?: \"str\"} (object)",
     run: getpayment,
 };
@@ -76,7 +80,7 @@ pub(crate) const LISTPAYMENTCHANGES: Method = Method {
         since the cursor. Returns them as getpayment describes them now, with the cursor for the next \
         call. A cursor outlasts restarts and reorgs, after which a payment may be listed again. \
         `syncing` means that a payment seems to have failed, and that all changes are held back until the \
-        node has its peers' blocks.",
+        node has its peers' blocks. The call fails while the wallet cannot save a change.",
     result: "{\"payments\": [{...}, ...], \"cursor\": \"str\", \"syncing\": true|false} (object)",
     run: listpaymentchanges,
 };
@@ -216,11 +220,20 @@ fn entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> PaymentEntry 
     } = Effect::of(open, tx);
     let context = call.wallet_context();
     let fate = Fate::of(&context, open, tx);
+    let received = received_by_address(open, tx)
+        .into_iter()
+        .map(|(hash, amount)| ReceivedAmount {
+            address: call.context.address(hash),
+            amount: DecimalAmount(amount),
+            label: open.wallet.label(&hash).unwrap_or_default().to_owned(),
+        })
+        .collect();
     PaymentEntry {
         txid: tx.txid,
         direction,
         addresses: (outputs.iter().map(|it| call.context.address(it.hash))).collect(),
         amount: DecimalAmount(amount),
+        received,
         fee: tx.fee.map(DecimalAmount),
         time: tx.seen,
         confirmations: u32::try_from(open.tx_store.confirmations(tx.place)).unwrap_or(0),

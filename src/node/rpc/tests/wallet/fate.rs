@@ -2,10 +2,13 @@
 
 use std::sync::atomic::Ordering;
 
+use quarry_core::primitives::{COIN, Encode, OutPoint};
 use serde_json::{Value, json};
 
+use super::changes::Follower;
 use super::spending::text;
 use super::states::EXTERNAL;
+use crate::chain::testing::{key, key_hash, pay};
 use crate::rpc::tests::Node;
 
 impl Node {
@@ -208,6 +211,8 @@ fn transaction_with_foreign_inputs_shows_the_net_amount() {
         assert_eq!(payment["direction"], direction);
         assert_eq!(text(&payment["amount"]), "2.00000000");
     }
+    assert_eq!(received(&node, "", &txid), json!([]));
+    assert_eq!(received(&node, "shop", &txid), json!([[shop, 2.0, ""]]));
 }
 
 #[test]
@@ -437,4 +442,188 @@ fn failed_payments_are_named_only_until_one_has_been_repeated() {
     node.mine_to_wallet("", 1);
     assert_eq!(node.send_away(7)["earlier"], json!([last]));
     assert_eq!(node.send_away(7)["earlier"], json!([]));
+}
+
+/// Pays 50 to `shop` through three ancestors that do not concern it, and unloads the payer. Returns
+/// the payment, the first ancestor, and a signed double spend of that ancestor.
+fn pay_through_ancestors(node: &Node, shop: &str) -> [Value; 3] {
+    let payer = node.mine_to_wallet("", 1);
+    let payer = payer.as_str().unwrap();
+    // On regtest, the reward must mature.
+    node.mine_elsewhere(100);
+    let mut coins = node.default_coins();
+    let rival = node.signed_spend(&coins, json!({ EXTERNAL: 50 }), 0);
+    let [first, _, _, payment] = [payer, payer, payer, shop].map(|recipient| {
+        let hex = node.signed_spend(&coins, json!({ recipient: 50 }), 0);
+        let txid = node.call("sendrawtransaction", json!([hex]));
+        coins = vec![json!({ "txid": txid, "vout": 0 })];
+        txid
+    });
+    node.call("unloadwallet", json!([""]));
+    [payment, first, rival]
+}
+
+fn lost_in_tip(node: &Node) -> String {
+    let height = node.call("getblockcount", json!([]));
+    format!("lost: another transaction, in block {height}, has spent the coins that it needs")
+}
+
+#[test]
+fn receipt_is_lost_if_a_reorg_double_spends_an_ancestor() {
+    for (is_closed, has_index) in [(false, false), (false, true), (true, false), (true, true)] {
+        let node = Node::new();
+        let shop = node.open_shop();
+        let [payment, _, rival] = pay_through_ancestors(&node, &shop);
+        let block = node.mine_elsewhere(1)[0].take();
+        if has_index {
+            node.mine_to_wallet("shop", 30);
+        }
+        assert_eq!(node.state_of("shop", &payment), "confirmed");
+        if is_closed {
+            node.call("unloadwallet", json!(["shop"]));
+        }
+        node.call("invalidateblock", json!([block]));
+        node.call("generateblock", json!([EXTERNAL, [rival]]));
+        if is_closed {
+            node.call("loadwallet", json!(["shop"]));
+        }
+        let lost = lost_in_tip(&node);
+        assert_eq!(node.state_of("shop", &payment), lost);
+        assert_eq!(node.get_transaction("shop", &payment)["confirmations"], -1);
+        node.reload("shop");
+        assert_eq!(node.state_of("shop", &payment), lost);
+        node.wallet_call("shop", "rescanblockchain", json!([]));
+        assert_eq!(node.state_of("shop", &payment), lost);
+        node.return_to(&block);
+        assert_eq!(node.state_of("shop", &payment), "confirmed");
+    }
+}
+
+#[test]
+fn receipt_is_dropped_until_the_double_spend_of_an_ancestor_confirms() {
+    for is_reloaded in [false, true] {
+        let node = Node::regtest();
+        let [payment, first, rival] = pay_through_ancestors(&node, &node.open_shop());
+        node.mine_elsewhere(1);
+        let mut follower = Follower::new("shop", 1);
+        assert_eq!(follower.poll(&node), ["50 confirmed 1"]);
+        node.call("reorg", json!([1, [first]]));
+        if is_reloaded {
+            node.reload("shop");
+        }
+        assert_eq!(follower.poll(&node), ["50 dropped 0"]);
+        node.call("sendrawtransaction", json!([rival]));
+        assert!(follower.poll(&node).is_empty());
+        let block = node.mine_elsewhere(1)[0].take();
+        assert_eq!(follower.poll(&node), ["50 lost 0"]);
+        node.call("invalidateblock", json!([block]));
+        assert_eq!(follower.poll(&node), ["50 dropped 0"]);
+        node.call("reconsiderblock", json!([block]));
+        assert_eq!(follower.poll(&node), ["50 lost 0"]);
+        assert_eq!(node.state_of("shop", &payment), lost_in_tip(&node));
+    }
+}
+
+#[test]
+fn receipt_and_its_spend_are_lost_with_an_ancestor_that_was_only_in_the_mempool() {
+    let node = Node::new();
+    let [payment, _, rival] = pay_through_ancestors(&node, &node.open_shop());
+    let options = json!({ "include_unsafe": true });
+    let params = json!({ "outputs": { EXTERNAL: 7 }, "options": options });
+    let spend = node.wallet_call("shop", "send", params)["txid"].take();
+    node.call("generateblock", json!([EXTERNAL, [rival]]));
+    for _ in 0..2 {
+        assert_eq!(node.state_of("shop", &payment), lost_in_tip(&node));
+        assert_eq!(node.state_of("shop", &spend), lost_in_tip(&node));
+        node.reload("shop");
+    }
+}
+
+#[test]
+fn receipt_is_not_lost_when_its_ancestors_confirm() {
+    let node = Node::regtest();
+    let [payment, first, _] = pay_through_ancestors(&node, &node.open_shop());
+    node.mine_elsewhere(1);
+    assert_eq!(node.state_of("shop", &payment), "confirmed");
+    node.call("reorg", json!([1, [payment]]));
+    node.mine_elsewhere(1);
+    assert!(node.state_of("", &first).starts_with("confirmed"));
+    for _ in 0..2 {
+        assert!(node.state_of("shop", &payment).starts_with("dropped"));
+        node.reload("shop");
+    }
+}
+
+/// Returns the address, the amount and the label of each entry in a payment's `received`.
+fn received(node: &Node, wallet: &str, txid: &Value) -> Value {
+    let payment = node.wallet_call(wallet, "getpayment", json!([txid]));
+    let entries = payment["received"].as_array().unwrap().iter();
+    entries
+        .map(|entry| json!([entry["address"], entry["amount"].as_f64(), entry["label"]]))
+        .collect()
+}
+
+#[test]
+fn payment_names_each_own_address_that_it_pays_apart_from_change() {
+    let node = Node::like_dev();
+    node.mine_to_wallet("", 1);
+    let shop = node.open_shop();
+    let deposit = node.wallet_call("", "getnewaddress", json!(["alice"]));
+    let send = |outputs: Value| {
+        let txid = node.wallet_call("", "send", json!([outputs]))["txid"].take();
+        node.mine_elsewhere(1);
+        txid
+    };
+    let batch = send(json!([{ deposit.as_str().unwrap(): 2 }, { &shop: 1 }]));
+    assert_eq!(
+        received(&node, "", &batch),
+        json!([[deposit, 2.0, "alice"]])
+    );
+    assert_eq!(received(&node, "shop", &batch), json!([[shop, 1.0, ""]]));
+    let payment = node.wallet_call("", "getpayment", json!([batch]));
+    assert_eq!(payment["direction"], "sent");
+    assert_eq!(payment["addresses"], json!([shop]));
+    assert_eq!(text(&payment["amount"]), "1.00000000");
+
+    let internal = send(json!([{ deposit.as_str().unwrap(): 3 }]));
+    let expected = json!([[deposit, 3.0, "alice"]]);
+    assert_eq!(received(&node, "", &internal), expected);
+    // The change of this payment returns to the address that pays.
+    let returned = node.wallet_call("", "sendfrom", json!([deposit, shop, 1]))["txid"].take();
+    assert_eq!(received(&node, "", &returned), json!([]));
+    // An address for change can still be paid by others.
+    let change = node.wallet_call("shop", "getrawchangeaddress", json!([]));
+    let to_change = send(json!([{ change.as_str().unwrap(): 4 }]));
+    assert_eq!(received(&node, "", &to_change), json!([]));
+    assert_eq!(
+        received(&node, "shop", &to_change),
+        json!([[change, 4.0, ""]])
+    );
+}
+
+#[test]
+fn paid_address_is_not_taken_for_change_because_the_payment_spends_its_coin() {
+    let node = Node::like_dev();
+    let deposit = node.mine_to_wallet("", 1);
+    let outputs = json!([{ deposit.as_str().unwrap(): 2 }]);
+    let params = json!({ "outputs": outputs, "options": { "change_position": 0 } });
+    let txid = node.call("send", params)["txid"].take();
+    assert_eq!(received(&node, "", &txid), json!([[deposit, 2.0, ""]]));
+    let payment = node.call("getpayment", json!([txid]));
+    assert_eq!(payment["addresses"], json!([deposit]));
+}
+
+#[test]
+fn outputs_to_one_address_are_added_up() {
+    let node = Node::new();
+    node.call("importprivkey", json!([key(5).to_wif(0xef).as_str()]));
+    let reward = node.chain.extend(1)[0].transactions[0].txid();
+    let coin = OutPoint {
+        txid: reward,
+        vout: 0,
+    };
+    let tx = pay(1, &[coin], &[(5, COIN), (1, 47 * COIN), (5, 2 * COIN)]);
+    let txid = node.call("sendrawtransaction", json!([hex::encode(tx.to_bytes())]));
+    let address = node.context.address(key_hash(5));
+    assert_eq!(received(&node, "", &txid), json!([[address, 3.0, ""]]));
 }
