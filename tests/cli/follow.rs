@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use test_support::cli::{DataDir, Node, wait_until};
 
 use crate::payment_fate::easy_network;
@@ -35,8 +35,8 @@ fn wait_for(datadir: &DataDir, file: &str, text: &str) {
     });
 }
 
-#[test]
-fn shop_of_the_manual_ships_once_and_hears_of_a_loss() {
+/// A data directory on `regtest` that has the manual's shop as `shop.py`.
+fn with_shop() -> DataDir {
     let mut datadir = DataDir::new();
     datadir.set("QUARRY_CHAIN", "regtest");
     let manual = include_str!("../../docs/wallet.md");
@@ -47,6 +47,12 @@ fn shop_of_the_manual_ships_once_and_hears_of_a_loss() {
         .split("```")
         .next();
     fs::write(datadir.file("shop.py"), script.unwrap()).unwrap();
+    datadir
+}
+
+#[test]
+fn shop_of_the_manual_ships_once_and_hears_of_a_loss() {
+    let datadir = with_shop();
     let [paid, cheap, doomed] = [(); 3].map(|()| new_address(&datadir));
     run(&datadir, "--wallet buyer create-wallet");
     run(&datadir, "--wallet buyer mine 104");
@@ -93,6 +99,60 @@ fn shop_of_the_manual_ships_once_and_hears_of_a_loss() {
         ]
     );
     assert_eq!(out.matches("ship").count(), 2);
+}
+
+#[test]
+fn shop_of_the_manual_ships_for_a_batch_of_its_own_and_hears_of_a_dropped_payment() {
+    let datadir = with_shop();
+    let [in_batch, dropped] = [(); 2].map(|()| new_address(&datadir));
+    let stranger = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+    run(&datadir, "mine 102");
+    let _node = datadir.up(&[]);
+    let _shop = start(&datadir, "python3 -u shop.py");
+    let amounts = json!({ &in_batch: 2, stranger: 1 }).to_string();
+    datadir.run(&["rpc", "sendmany", "", &amounts]).ok();
+    run(&datadir, "mine 3");
+    wait_for(&datadir, "out", &format!("ship {in_batch}"));
+    let receipt = datadir.json(&["faucet", &dropped, "2"]);
+    run(&datadir, "mine 3");
+    wait_for(&datadir, "out", &format!("ship {dropped}"));
+    let txid = receipt["txid"].as_str().unwrap();
+    run(&datadir, &format!("reorg 4 --drop {txid}"));
+    wait_for(
+        &datadir,
+        "out",
+        &format!("dropped {dropped}: it is neither"),
+    );
+}
+
+#[test]
+fn follower_ends_when_its_node_cannot_return() {
+    let datadir = easy_network();
+    new_address(&datadir);
+    let follow = "quarry wallet history --follow";
+    let mut follower = start(&datadir, follow);
+    wait_for(&datadir, "err", "waiting for the node");
+    let _node = datadir.up(&["--no-mine", "--ephemeral"]);
+    assert_eq!(follower.wait(), Some(1));
+    wait_for(
+        &datadir,
+        "err",
+        "an ephemeral node, which has its own wallets",
+    );
+
+    new_address(&datadir);
+    let mut follower = start(&datadir, follow);
+    wait_for(&datadir, "out", "No payments yet");
+    run(&datadir, "stop");
+    assert_eq!(follower.wait(), Some(1));
+    wait_for(&datadir, "err", "the ephemeral node has stopped");
+
+    fs::remove_file(datadir.file("err")).unwrap();
+    let mut follower = start(&datadir, follow);
+    wait_for(&datadir, "err", "waiting for the node");
+    fs::remove_file(datadir.file("network.toml")).unwrap();
+    assert_eq!(follower.wait(), Some(1));
+    wait_for(&datadir, "err", "changed to another network, 'dev'");
 }
 
 #[test]

@@ -1,9 +1,11 @@
 //! `wallet history --follow`.
 
+use std::path::Path;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quarry_core::primitives::unix_now;
+use quarry_node::node::Occupant;
 use quarry_node::rpc::results::{ListPaymentChanges, PaymentEntry};
 use quarry_node::rpc::{Client, ClientError, code};
 use serde_json::json;
@@ -12,6 +14,7 @@ use super::history;
 use crate::cli::args::HistoryArgs;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
+use crate::cli::occupant::other_network_hint;
 use crate::cli::term::stream::STDOUT;
 use crate::cli::wallet_access;
 use crate::cli::wallet_client::{WalletClient, failure};
@@ -19,6 +22,9 @@ use crate::cli::wallet_client::{WalletClient, failure};
 /// The duration of one long poll in seconds. Between two, the command notices that its reader has left.
 const WAIT: u64 = 5;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the calls to a running node may fail. With less, a slow shutdown or the restore of a snapshot
+/// would end the command. With more, a program would learn later that it gets no changes.
+const MAX_FAILURE_TIME: Duration = Duration::from_secs(60);
 
 /// Prints changes until nobody reads them. It never opens the chain, which would keep a node from starting.
 pub(super) fn run(context: &Context, args: &HistoryArgs) -> CliResult {
@@ -32,14 +38,8 @@ pub(super) fn run(context: &Context, args: &HistoryArgs) -> CliResult {
     let mut starts_with_history = !out.is_json() && args.cursor.is_none();
     let first = if starts_with_history { "now" } else { "" };
     let mut cursor = args.cursor.clone().unwrap_or_else(|| first.to_owned());
-    let (mut wallet, mut is_waiting) = (None, false);
-    let mut wait_for = |what: Option<String>| {
-        if !std::mem::replace(&mut is_waiting, what.is_some())
-            && let Some(what) = what
-        {
-            out.warn(&format!("waiting for {what}"));
-        }
-    };
+    let mut wallet = None;
+    let mut obstacle = None;
     while STDOUT.has_reader() {
         let connected = wallet.take().map_or_else(|| connect(context), Ok);
         let polled = connected.and_then(|it| {
@@ -49,11 +49,10 @@ pub(super) fn run(context: &Context, args: &HistoryArgs) -> CliResult {
         });
         match polled {
             Ok((connected, changes)) => {
-                wait_for(
-                    changes
-                        .syncing
-                        .then(|| "the node's download of blocks".to_owned()),
-                );
+                if changes.syncing && obstacle != Some(Obstacle::Download) {
+                    out.warn("waiting for the node's download of blocks");
+                }
+                obstacle = changes.syncing.then_some(Obstacle::Download);
                 if std::mem::take(&mut starts_with_history) {
                     history::print(context, &connected, args.count)?;
                 }
@@ -61,11 +60,85 @@ pub(super) fn run(context: &Context, args: &HistoryArgs) -> CliResult {
                 (wallet, cursor) = (Some(connected), changes.cursor);
             }
             Err(error) if is_temporary(&error) => {
-                wait_for(Some(format!("the node: {error}")));
+                obstacle = Some(check_failure(context, error, obstacle)?);
                 sleep(RETRY_INTERVAL);
             }
             Err(error) => return Err(failure(context, error)),
         }
+    }
+    Ok(())
+}
+
+/// Why the command gets no changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Obstacle {
+    Download,
+    Stopped,
+    /// The node runs, but each call since this time has failed.
+    Failing(Instant),
+}
+
+impl Obstacle {
+    /// Returns the obstacle after a failed call at the time `now`, or `None` if the wait is over.
+    fn after_failure(before: Option<Self>, is_running: bool, now: Instant) -> Option<Self> {
+        match before {
+            _ if !is_running => Some(Self::Stopped),
+            Some(Self::Failing(since)) if now - since >= MAX_FAILURE_TIME => None,
+            Some(Self::Failing(_)) => before,
+            Some(Self::Download | Self::Stopped) | None => Some(Self::Failing(now)),
+        }
+    }
+}
+
+/// Decides whether to wait after a failed call, and warns at the start of the wait.
+fn check_failure(
+    context: &Context,
+    error: ClientError,
+    before: Option<Obstacle>,
+) -> CliResult<Obstacle> {
+    // A node can run and yet be out of reach, as in another container.
+    let is_running =
+        !error.is_offline() || matches!(context.network().occupant(), Some(Occupant::Node(_)));
+    if !is_running {
+        check_same_network(context)?;
+    }
+    let Some(obstacle) = Obstacle::after_failure(before, is_running, Instant::now()) else {
+        return Err(failure(context, error));
+    };
+    if matches!(before, None | Some(Obstacle::Download)) {
+        context.out.warn(&format!("waiting for the node: {error}"));
+        if !is_running && let Some(hint) = other_network_hint(context) {
+            context.out.warn(&hint);
+        }
+    }
+    Ok(obstacle)
+}
+
+/// Fails if the next node would not be the one that a command waits for, because the same command
+/// line now selects another network or other wallets.
+pub(super) fn check_same_network(context: &Context) -> CliResult {
+    let choice = context.settings.chain.as_deref();
+    // The spec of a database never changes. A spec that cannot be read starts no other node either.
+    let is_database = choice.is_some_and(|path| Path::new(path).is_dir());
+    if !is_database
+        && let Ok(spec) = context.selected.chain(choice)
+        && (spec.chain_id() != context.spec.chain_id() || spec.name != context.spec.name)
+    {
+        return Err(CliError::Failure(format!(
+            "the data directory has changed to another network, '{}', so the node of this command \
+             will not return; the payments and cursors of the old network do not apply to the new one",
+            spec.name
+        )));
+    }
+    if context.selected.in_use_for(&context.spec) != context.datadir {
+        return Err(CliError::failure(if context.is_ephemeral() {
+            "the ephemeral node has stopped, and its wallets are deleted"
+        } else {
+            "an ephemeral node, which has its own wallets, has replaced the node of this command"
+        }));
+    }
+    if context.is_ephemeral() {
+        context.check_ephemeral()?;
     }
     Ok(())
 }
@@ -98,4 +171,23 @@ fn print(context: &Context, payments: &[PaymentEntry], previous: &str, next: &st
             .show_line(line, || history::describe(payment, unix_now(), false))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wait_ends_for_a_node_that_keeps_failing_but_not_for_a_stopped_one() {
+        let start = Instant::now();
+        let failing = Obstacle::after_failure(None, true, start);
+        let failing = Obstacle::after_failure(failing, true, start + MAX_FAILURE_TIME / 2);
+        assert_eq!(failing, Some(Obstacle::Failing(start)));
+        let end = start + MAX_FAILURE_TIME;
+        assert_eq!(Obstacle::after_failure(failing, true, end), None);
+        let stopped = Obstacle::after_failure(failing, false, end);
+        assert_eq!(stopped, Some(Obstacle::Stopped));
+        let restarted = Obstacle::after_failure(stopped, true, end);
+        assert_eq!(restarted, Some(Obstacle::Failing(end)));
+    }
 }
