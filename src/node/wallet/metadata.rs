@@ -8,6 +8,7 @@ use quarry_core::primitives::{ChainId, OutPoint, PubkeyHash, Txid};
 
 use super::error::WalletError;
 use super::files::{check_mounts, names_of};
+use super::payment_tag::PaymentTag;
 use super::persist::format::LockedCoinRecord;
 use super::persist::history::History;
 use super::persist::io::WriteLock;
@@ -68,6 +69,18 @@ impl Wallet {
 
     pub(crate) const fn payment_ids(&self) -> &PaymentIds {
         self.journal.ids()
+    }
+
+    /// Returns the tag of an ID, or `None` if the wallet has no account for `coin_type`. The key is
+    /// the account's xpub, which a locked wallet has and a stranger lacks.
+    pub(crate) fn payment_tag(
+        &self,
+        coin_type: u32,
+        chain: ChainId,
+        id: &str,
+    ) -> Option<PaymentTag> {
+        let xpub = self.file.account(coin_type)?.public()?.to_text();
+        Some(PaymentTag::derive(&xpub, chain, id))
     }
 
     /// Schedules the next wide search of a chain that is at `height`. The first call asks for such searches on

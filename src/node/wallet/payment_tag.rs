@@ -13,7 +13,6 @@ use quarry_core::util::input::trim;
 use sha2::Sha256;
 
 use super::spend::tx_builder::SEQUENCE_REPLACEABLE;
-use super::wallet::Wallet;
 
 /// 29 bits: the timestamps from 1985 to 2002. Lower lock times are heights.
 const LOCK_TIMES: Range<u32> = 500_000_000..500_000_000 + (1 << 29);
@@ -42,7 +41,7 @@ pub(crate) enum TagMatch {
 }
 
 impl PaymentTag {
-    fn derive(xpub: &str, chain: ChainId, id: &str) -> Self {
+    pub(super) fn derive(xpub: &str, chain: ChainId, id: &str) -> Self {
         let mut mac = Hmac::<Sha256>::new_from_slice(xpub.as_bytes())
             .expect("HMAC accepts a key of any length");
         mac.update(DOMAIN);
@@ -101,20 +100,6 @@ impl PaymentTag {
 
 fn reduce(value: u32, range: Range<u32>) -> u32 {
     range.start + value % (range.end - range.start)
-}
-
-impl Wallet {
-    /// Returns the tag of an ID, or `None` if the wallet has no account for `coin_type`. The key is
-    /// the account's xpub, which a locked wallet has and a stranger lacks.
-    pub(crate) fn payment_tag(
-        &self,
-        coin_type: u32,
-        chain: ChainId,
-        id: &str,
-    ) -> Option<PaymentTag> {
-        let xpub = self.file.account(coin_type)?.public()?.to_text();
-        Some(PaymentTag::derive(&xpub, chain, id))
-    }
 }
 
 #[cfg(test)]
