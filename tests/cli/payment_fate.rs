@@ -447,3 +447,19 @@ fn send_gives_up_on_a_stalled_download_long_variant() {
     run(&datadir, &pay("1")).fails(1, &["nothing was sent", "stalled"]);
     wait_for_mempool(&datadir, 0);
 }
+
+#[test]
+fn wait_ends_when_the_directory_changes_to_another_network() {
+    let datadir = easy_network();
+    run(&datadir, "mine 1").ok();
+    let node = datadir.up(&["--no-mine"]);
+    let mut waiting = start(&datadir, &format!("{} --wait", pay("1")));
+    wait_until("the command waits", || {
+        read(&datadir, "err").contains("Waiting for")
+    });
+    stop(node);
+    let spec = read(&datadir, "network.toml").replace("\"easy\"", "\"other\"");
+    fs::write(datadir.file("network.toml"), spec).unwrap();
+    assert_eq!(waiting.wait(), Some(1));
+    assert!(read(&datadir, "err").contains("changed to another network"));
+}

@@ -19,7 +19,7 @@ use quarry_node::rpc::{Client, code};
 use quarry_node::wallet::Wallet;
 use serde_json::{Value, json};
 
-use super::{balance, download};
+use super::{balance, download, follow};
 use crate::cli::args::SendArgs;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
@@ -359,8 +359,11 @@ fn wait<'a>(
                 if std::mem::take(&mut is_reachable) {
                     bar.suspend(|| out.note(format_args!("note: waiting for the node: {error}")));
                 }
-                if let Ok(client) = Client::find(context.network().path()) {
-                    wallet = WalletClient::of_node(context, client);
+                match Client::find(context.network().path()) {
+                    Ok(client) => wallet = WalletClient::of_node(context, client),
+                    Err(_) => follow::check_same_network(context).map_err(|error| {
+                        error.map_message(|text| format!("cannot follow {txid}: {text}"))
+                    })?,
                 }
             }
             Err(error) => {
