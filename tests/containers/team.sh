@@ -10,7 +10,7 @@ set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 unset "${!QUARRY_@}" COMPOSE_FILE
 export COMPOSE_PROJECT_NAME=quarry-test-team QUARRY_IMAGE=quarry:test-team
-lan=$COMPOSE_PROJECT_NAME-lan guest=$COMPOSE_PROJECT_NAME-guest
+lan=$COMPOSE_PROJECT_NAME-lan guest=$COMPOSE_PROJECT_NAME-guest neighbour=$COMPOSE_PROJECT_NAME-neighbour
 nobody=1111111111111111111114oLvT2
 # The work of a block of `dev`, in ten seconds.
 total=209716
@@ -188,9 +188,9 @@ test_rejected_settings() {
     QUARRY_CHAIN=$scratch/missing.toml check "a spec outside the container changes nothing" is_untouched_by missing.toml
     QUARRY_BLOCK_TIME=2s check "nor does a block time for an existing chain" is_untouched_by 'only to a new network'
     QUARRY_MINING_ADDRESS=typo check "nor an invalid address" is_untouched_by mining-address
-    quietly docker run --detach --name "$guest" --publish 127.0.0.1::7667 "$QUARRY_IMAGE" up --no-mine
-    QUARRY_DASHBOARD_PORT=$(docker port "$guest" 7667 | cut -d : -f 2) check "nor a port in use" is_untouched_by 'were rejected'
-    stop_guest
+    quietly docker run --detach --name "$neighbour" --publish 127.0.0.1::7667 "$QUARRY_IMAGE" up --no-mine
+    QUARRY_DASHBOARD_PORT=$(docker port "$neighbour" 7667 | cut -d : -f 2) check "nor a port in use" is_untouched_by 'were rejected'
+    quietly docker rm --force --volumes "$neighbour"
 }
 
 # Docker's client can succeed although the end of its output is lost.
@@ -224,6 +224,7 @@ test_other_volumes() {
 
 clean() {
     docker rm --force "$guest"
+    docker rm --force --volumes "$neighbour"
     docker volume rm "$guest"
     destroy
     docker network rm "$lan"
