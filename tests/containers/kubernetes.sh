@@ -194,6 +194,10 @@ test_own_genesis() {
         test "$(printf '%s\n' "$shared" "$own" "$(genesis quarry)" | sort -u | wc -l)" = 3
     wait_for "its entrance leads to a faucet that pays" kubectl exec quarry-2 -- quarry faucet --url \
         "$(kubectl get endpoints own-entrance --output 'jsonpath={..ip}'):7669" 1111111111111111111114oLvT2
+    quietly kubectl create role upgrader --verb '*' --resource configmaps,secrets,services,statefulsets.apps,deployments.apps
+    quietly kubectl create rolebinding upgrader --role upgrader --user upgrader
+    wait_for "an account without access to volume claims can upgrade it" \
+        helm upgrade own "$chart" --reuse-values --kube-as-user upgrader
     quietly helm uninstall own --wait
     quietly "${install[@]}"
     wait_for "installed again, it is ready" rolled_out own 1
