@@ -344,7 +344,8 @@ fn restored_phrase_finds_the_fee_bump_of_an_id() {
     assert_eq!(repeated.lines().last(), bump["txid"].as_str());
 }
 
-/// The new node has just started, so it must first get its peer's blocks and mempool.
+/// The new node has just started, so it must first get its peers' blocks and mempools. Its quicker peer
+/// has an empty mempool.
 #[test]
 fn phrase_on_a_new_node_pays_no_id_again_also_at_once_over_a_slow_link() {
     let (datadir, moved) = (easy_network(), easy_network());
@@ -361,7 +362,10 @@ fn phrase_on_a_new_node_pays_no_id_again_also_at_once_over_a_slow_link() {
     let pending = pay(&datadir, "pending");
     let phrase = run(&datadir, "wallet phrase").ok();
     moved.run_with_input(&["restore-wallet"], &phrase).ok();
-    let _moved = moved.up(&["--no-mine", "--peer", node.summary["p2p"].as_str().unwrap()]);
+    let empty = easy_network();
+    let quick = empty.up(&["--no-mine"]);
+    let [slow, quick] = [&node, &quick].map(|peer| peer.summary["p2p"].as_str().unwrap());
+    let _moved = moved.up(&["--no-mine", "--peer", slow, "--peer", quick]);
     assert_eq!(pay(&moved, "pending"), pending);
     assert_eq!(pay(&moved, "confirmed"), confirmed);
     assert!(![confirmed, pending].contains(&pay(&moved, "new")));

@@ -15,7 +15,7 @@ use quarry_core::util::format::{count, tail};
 use quarry_node::rpc::results::{
     GetWalletBalance, ListPayments, PaymentEntry, PaymentState, SendFrom,
 };
-use quarry_node::rpc::{Client, code};
+use quarry_node::rpc::{Client, ClientError, code};
 use quarry_node::wallet::Wallet;
 use serde_json::{Value, json};
 
@@ -133,6 +133,28 @@ fn keyed_payment(wallet: &WalletClient<'_>, args: &SendArgs) -> CliResult<Option
     Ok(listed.payments.pop())
 }
 
+/// Calls `sendfrom`, and again for as long as the node cannot decide about the ID yet. The node waits
+/// some seconds in each such call.
+fn send_when_caught_up(
+    context: &Context,
+    wallet: &mut WalletClient<'_>,
+    interrupts: &Interrupts,
+    params: &Value,
+) -> CliResult<Result<SendFrom, ClientError>> {
+    loop {
+        match wallet.send(interrupts, "sendfrom", params)? {
+            Err(error) if error.code() == Some(code::CLIENT_IN_INITIAL_DOWNLOAD) => {}
+            response => return Ok(response),
+        }
+        interrupts.allow();
+        let note = "note: waiting for the blocks and the mempools of the node's peers, which may \
+                    have a payment with this ID";
+        context.out.note(note);
+        // This fails if no peer delivers the blocks.
+        download::wait(context, wallet)?;
+    }
+}
+
 fn pay(
     context: &Context,
     wallet: &mut WalletClient<'_>,
@@ -147,7 +169,7 @@ fn pay(
         json!(per_byte(args.fee_rate)),
     ];
     params.extend(args.id.as_deref().map(Value::from));
-    let sent: SendFrom = match wallet.send(interrupts, "sendfrom", &params.into())? {
+    let sent = match send_when_caught_up(context, wallet, interrupts, &params.into())? {
         Err(error) if error.code() == Some(code::WALLET_INSUFFICIENT_FUNDS) => {
             // Another payment may have taken the coins meanwhile.
             let funds = wallet.balance(from)?;

@@ -18,6 +18,13 @@ use crate::wire::MempoolCursor;
 /// Delay of a comparison that follows a failure. What was missing is often on its way.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// The trusted peers that connect within this time of the first one count as our first peers. It covers
+/// the dials after a start. With a longer one, a peer that reconnects could keep the wallets waiting.
+const FIRST_PEERS_TIME: Duration = Duration::from_secs(10);
+/// How long the first comparison with such a peer is awaited: 35 MB at 1 Mbit/s. A peer that sends pages
+/// without end delays the payments of new IDs by this much.
+const FIRST_COMPARISON_TIMEOUT: Duration = Duration::from_secs(300);
+
 /// A request for one page of a peer's mempool.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct PageRequest {
@@ -37,8 +44,10 @@ struct Peer {
     /// When the next comparison is due.
     due: Option<Duration>,
     has_gap: bool,
-    /// Whether a comparison has ended, or has proved needless.
-    is_compared: bool,
+    /// Whether this is one of our first peers, and its mempool may still have what we lack.
+    is_awaited: bool,
+    /// When we first requested a page.
+    first_request: Option<Duration>,
     /// Our tip when we last found transactions here that we could not accept.
     blocked_at: Option<BlockHash>,
     /// The rest of the current comparison, with the time at which the last page ended.
@@ -55,6 +64,11 @@ impl Peer {
         self.due = Some(self.due.map_or(due, |earlier| earlier.min(due)));
     }
 
+    fn is_overdue(&self, now: Duration) -> bool {
+        let first = self.first_request;
+        first.is_some_and(|first| now >= first + FIRST_COMPARISON_TIMEOUT)
+    }
+
     /// Since when the peer has waited for its turn, if it could take one now.
     fn waiting_since(&mut self, now: Duration) -> Option<Duration> {
         let first_page = self
@@ -69,6 +83,8 @@ impl Peer {
 #[derive(Debug, Default)]
 pub(crate) struct MempoolSync {
     peers: BTreeMap<PeerKey, Peer>,
+    /// When we last went from no trusted peer to one.
+    first_peer_at: Duration,
 }
 
 impl MempoolSync {
@@ -84,12 +100,17 @@ impl MempoolSync {
         is_trusted: bool,
         digest: Option<u64>,
     ) {
+        if is_trusted && !self.peers.values().any(|peer| peer.is_trusted) {
+            self.first_peer_at = now;
+        }
+        let is_awaited = is_trusted && now < self.first_peer_at + FIRST_PEERS_TIME;
         let peer = self.peers.entry(key).or_insert_with(|| Peer {
             is_trusted,
             digest,
             due: Some(now),
             has_gap: false,
-            is_compared: false,
+            is_awaited,
+            first_request: None,
             blocked_at: None,
             next: None,
             stall_at: None,
@@ -136,7 +157,19 @@ impl MempoolSync {
         if let Some(peer) = self.peers.get_mut(&key) {
             peer.stall_at = None;
             peer.next = next.map(|cursor| (now, cursor));
-            peer.is_compared |= next.is_none();
+            peer.is_awaited &= next.is_some() && !peer.is_overdue(now);
+        }
+    }
+
+    /// Ends a peer's turn after a failed request.
+    pub(crate) fn on_failed(&mut self, now: Duration, key: PeerKey, may_retry: bool) {
+        if let Some(peer) = self.peers.get_mut(&key) {
+            peer.stall_at = None;
+            peer.next = None;
+            peer.is_awaited &= may_retry && !peer.is_overdue(now);
+        }
+        if may_retry {
+            self.retry(now, key);
         }
     }
 
@@ -148,19 +181,18 @@ impl MempoolSync {
         })
     }
 
-    /// Whether we have trusted peers, but the mempool of none. One is enough, so that no peer can
-    /// prolong this beside others.
+    /// Whether one of our first peers may have transactions that we have yet to fetch. One peer is not
+    /// enough, because it may have just started too.
     pub(crate) fn lacks_mempool(&self) -> bool {
-        let trusted = || self.peers.values().filter(|peer| peer.is_trusted);
-        trusted().next().is_some() && !trusted().any(|peer| peer.is_compared)
+        self.peers.values().any(|peer| peer.is_awaited)
     }
 
     /// Whether the first comparison can still wait for the peer's last few blocks, whose coins its
     /// transactions may spend.
     pub(crate) fn can_await_blocks(&self, now: Duration) -> bool {
         let is_new = |peer: &Peer| peer.due.is_some_and(|due| now < due + STALL_TIMEOUT);
-        let mut trusted = self.peers.values().filter(|peer| peer.is_trusted);
-        self.lacks_mempool() && trusted.all(is_new)
+        let mut awaited = self.peers.values().filter(|peer| peer.is_awaited);
+        self.lacks_mempool() && awaited.all(is_new)
     }
 
     /// Starts the turn of the peer that has waited longest. `ours` is our digest.
@@ -179,7 +211,7 @@ impl MempoolSync {
             // The digest of an empty mempool is 0.
             if !peer.has_gap && [Some(ours), Some(0)].contains(&peer.digest) {
                 (peer.due, peer.next) = (None, None);
-                peer.is_compared = true;
+                peer.is_awaited = false;
             }
             is_busy[usize::from(peer.is_trusted)] |= peer.stall_at > Some(now);
         }
@@ -194,6 +226,7 @@ impl MempoolSync {
             peer.comparisons.charge(1);
         }
         peer.pages.charge(1);
+        peer.first_request.get_or_insert(now);
         peer.stall_at = Some(now + STALL_TIMEOUT);
         Some(PageRequest {
             peer: key,
@@ -250,21 +283,39 @@ mod tests {
     }
 
     #[test]
-    fn mempool_is_lacking_until_the_first_comparison_with_a_trusted_peer_ends() {
-        let mut sync = MempoolSync::default();
-        sync.on_status(ms(0), PeerKey(9), false, Some(0));
-        assert!(!sync.lacks_mempool());
-        for key in [0, 1] {
-            sync.on_status(ms(0), PeerKey(key), true, Some(2));
-        }
+    fn mempool_is_lacking_until_each_first_peer_is_compared() {
+        let mut sync = with_peers(&[Some(2), Some(0), Some(OURS)]);
         assert_eq!(turn(&mut sync, 0), Some(0));
         sync.on_page(ms(1), PeerKey(0), Some(CURSOR));
+        assert!(sync.lacks_mempool(), "the other peers have nothing for us");
+        sync.on_failed(ms(2), PeerKey(0), true);
         assert!(sync.lacks_mempool());
-        sync.on_page(ms(2), PeerKey(0), None);
+        assert_eq!(compare_all(&mut sync, 2_000), [0]);
         assert!(!sync.lacks_mempool());
+    }
 
+    #[test]
+    fn neither_an_untrusted_nor_a_later_peer_is_awaited() {
         let mut sync = with_peers(&[Some(OURS)]);
         assert_eq!(turn(&mut sync, 0), None);
+        sync.on_status(ms(1), PeerKey(1), false, Some(2));
+        sync.on_status(FIRST_PEERS_TIME, PeerKey(2), true, Some(2));
+        assert!(!sync.lacks_mempool());
+        for key in [0, 2] {
+            sync.remove_peer(PeerKey(key));
+        }
+        sync.on_status(2 * FIRST_PEERS_TIME, PeerKey(3), true, Some(2));
+        assert!(sync.lacks_mempool(), "the node had no trusted peer");
+    }
+
+    #[test]
+    fn endless_pages_and_failures_are_not_awaited_for_ever() {
+        let mut sync = with_peers(&[Some(2), Some(3)]);
+        assert_eq!(turn(&mut sync, 0), Some(0));
+        sync.on_page(ms(0), PeerKey(0), Some(CURSOR));
+        sync.on_failed(ms(0), PeerKey(1), false);
+        assert!(sync.lacks_mempool());
+        sync.on_page(FIRST_COMPARISON_TIMEOUT, PeerKey(0), Some(CURSOR));
         assert!(!sync.lacks_mempool());
     }
 

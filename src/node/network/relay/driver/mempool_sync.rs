@@ -63,10 +63,7 @@ impl MempoolSyncDriver {
 
     /// Ends a comparison whose request has failed.
     pub(crate) fn on_failed(&mut self, now: Duration, key: PeerKey, may_retry: bool) {
-        self.schedule.on_page(now, key, None);
-        if may_retry {
-            self.schedule.retry(now, key);
-        }
+        self.schedule.on_failed(now, key, may_retry);
     }
 
     pub(crate) fn has_work(&self, ctx: &Context) -> bool {
