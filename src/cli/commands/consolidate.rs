@@ -39,14 +39,8 @@ pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
     wallet.balance(address)?;
     let subsidy = context.spec.subsidy;
     let up_to = (args.up_to.or(subsidy.checked_add(subsidy))).unwrap_or(Amount::MAX);
-    // With a new address for each run, failed runs would move the coins beyond the gap limit.
-    let to = address.map_or_else(|| wallet_access::payout(context), |it| Ok(it.pubkey_hash()))?;
-    let params = json!([
-        address.map_or("*".to_owned(), |it| it.to_string()),
-        context.address_of(to).to_string(),
-        coins(up_to),
-        per_byte(args.fee_rate)
-    ]);
+    let scope = address.map_or("*".to_owned(), |address| address.to_string());
+    let params = json!([scope, scope, coins(up_to), per_byte(args.fee_rate)]);
     let (interrupts, mut merged) = (Interrupts::install()?, Merged::default());
     let result = merge(&mut wallet, &interrupts, &params, args, &mut merged);
     let Merged {
@@ -55,7 +49,11 @@ pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
         fee,
         is_complete,
     } = merged;
-    let block = (inputs > 0).then(|| wallet.deliver(&txids, || Ok(to), &interrupts, &mut warnings));
+    let payout = || match address {
+        Some(address) => Ok(address.pubkey_hash()),
+        None => wallet_access::payout(context),
+    };
+    let block = (inputs > 0).then(|| wallet.deliver(&txids, payout, &interrupts, &mut warnings));
     warnings.retain(|_| inputs > 0);
     for text in &warnings {
         context.out.note(format_args!("warning: {text}"));

@@ -82,7 +82,9 @@ pub(crate) fn received_by_address(
         received.replace(output.hash, earlier + output.value.units());
     }
     // Where others have added inputs, one output may hold both their payment and the wallet's change.
-    if is_joint {
+    // So may a sole output, and a merge of an address's coins pays that address nothing.
+    let is_net = is_joint || (tx.is_outgoing() && tx.credits.len() + tx.payees.len() == 1);
+    if is_net {
         for (_, coin) in &tx.debits {
             if let Some(units) = received.get_mut(&coin.pubkey_hash) {
                 *units = units.saturating_sub(coin.value.units());
@@ -91,7 +93,7 @@ pub(crate) fn received_by_address(
     }
     received
         .into_iter()
-        .filter(|(_, units)| *units > 0 || !is_joint)
+        .filter(|(_, units)| *units > 0 || !is_net)
         .map(|(hash, units)| (hash, Amount::from_units(units).unwrap_or(Amount::MAX)))
         .collect()
 }

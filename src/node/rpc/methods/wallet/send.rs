@@ -1,6 +1,6 @@
 //! `sendtoaddress`, `sendmany`, `sendfrom` and `mergeoutputs`.
 
-use quarry_core::primitives::{Amount, PubkeyHash};
+use quarry_core::primitives::{Amount, PubkeyHash, Script};
 use serde_json::{Map, Value, json};
 
 use super::addresses::{address_of, unique};
@@ -20,7 +20,7 @@ use crate::wallet_service::pay::{self, Checks, Order, Receipt};
 use crate::wallet_service::spend::{SpendRequest, TxMetadata};
 use crate::wallet_service::{Error, coins_to_merge, spend};
 
-/// The value of `sendfrom`'s `from` that stands for the whole wallet.
+/// The argument that leaves the choice of an address to the wallet.
 const ANY_ADDRESS: &str = "*";
 
 const COMMENT: Param = optional(
@@ -68,7 +68,11 @@ pub(crate) const MERGEOUTPUTS: Method = Method {
             Kind::Text,
             "The address whose outputs are merged, or \"*\" for the whole wallet",
         ),
-        required("to", Kind::Text, "The address of the merged output"),
+        required(
+            "to",
+            Kind::Text,
+            "The address of the merged output, or \"*\" for a change address",
+        ),
         required("up_to", Kind::Amount, "The maximum value of each output"),
         FEE_RATE,
     ],
@@ -140,14 +144,13 @@ pub(crate) const SENDMANY: Method = Method {
     run: sendmany,
 };
 
-/// Parses the arguments `from` and `to`.
-fn from_and_to(call: &Call<'_>) -> Result<(Option<PubkeyHash>, PubkeyHash), RpcError> {
+/// Parses an argument that is an address, or else [`ANY_ADDRESS`].
+fn address_or_any(call: &Call<'_>, name: &'static str) -> Result<Option<PubkeyHash>, RpcError> {
+    if call.args.required_text(name)? == ANY_ADDRESS {
+        return Ok(None);
+    }
     let version = call.context.spec().address_version;
-    let from = match call.args.required_text("from")? {
-        ANY_ADDRESS => None,
-        _ => Some(call.args.required_address("from", version)?),
-    };
-    Ok((from, call.args.required_address("to", version)?))
+    Ok(Some(call.args.required_address(name, version)?))
 }
 
 fn payment_id(call: &Call<'_>) -> Result<Option<String>, RpcError> {
@@ -176,7 +179,9 @@ fn pay_order(
 }
 
 fn sendfrom(call: &Call<'_>) -> RpcResult {
-    let (from, to) = from_and_to(call)?;
+    let from = address_or_any(call, "from")?;
+    let version = call.context.spec().address_version;
+    let to = call.args.required_address("to", version)?;
     let paid = call.args.positive_amount("amount")?;
     let (rate, _) = fees::requested_rate(call, None)?;
     let request = SpendRequest {
@@ -203,7 +208,8 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
 }
 
 fn mergeoutputs(call: &Call<'_>) -> RpcResult {
-    let (from, to) = from_and_to(call)?;
+    let from = address_or_any(call, "from")?;
+    let to = address_or_any(call, "to")?;
     let up_to = call.args.positive_amount("up_to")?;
     let (rate, _) = fees::requested_rate(call, None)?;
     let (context, input_fee) = (call.wallet_context(), rate.fee(INPUT_BYTES)?);
@@ -212,11 +218,17 @@ fn mergeoutputs(call: &Call<'_>) -> RpcResult {
         let (inputs, mut signed) = (coins.len(), None);
         if inputs > 0 {
             spend::check_unlocked(open)?;
+            let recipient = to.unwrap_or(PubkeyHash::ZERO);
             let request = SpendRequest {
                 max_fee: call.context.wallet.max_tx_fee(),
-                ..SpendRequest::sweep(&context, coins, &[(to, None)], rate)?
+                ..SpendRequest::sweep(&context, coins, &[(recipient, None)], rate)?
             };
-            let prepared = spend::prepare(&context, open, request)?;
+            let mut prepared = spend::prepare(&context, open, request)?;
+            // This comes last, so that a call that fails reveals no address.
+            if to.is_none() {
+                let change = spend::change_address(&context, open)?;
+                prepared.tx.outputs[0].script_pubkey = Script::p2pkh(&change);
+            }
             signed = Some(spend::send(
                 &context,
                 open,

@@ -409,3 +409,16 @@ fn waiting_clients_leave_room_for_other_calls() {
         assert_eq!(lengths.collect::<Vec<_>>(), [1; 96]);
     });
 }
+
+#[test]
+fn merge_pays_no_order() {
+    for is_whole_wallet in [true, false] {
+        let node = Node::like_dev();
+        let order = node.mine_to_wallet("", 2);
+        let scope = if is_whole_wallet { json!("*") } else { order };
+        let merged = node.call("mergeoutputs", json!([scope, scope, 100]));
+        assert_eq!(merged["inputs"], 2);
+        let payment = node.call("getpayment", json!([merged["txid"]]));
+        assert_eq!(payment["received"], json!([]));
+    }
+}
