@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::{Mutex, MutexGuard};
 
 use itertools::Itertools;
-use quarry_core::primitives::{Amount, ChainId, PubkeyHash, Txid, sha256};
+use quarry_core::primitives::{Amount, ChainId, Txid, sha256};
 use quarry_core::util::input::trim;
 use quarry_core::util::sync::lock;
 
@@ -42,8 +42,7 @@ static KEYS: [Mutex<()>; 256] = [const { Mutex::new(()) }; 256];
 #[derive(Debug)]
 pub(crate) struct KeyedRequest {
     id: String,
-    /// Only the recipients and their amounts count, so that a retry may have a new fee estimate.
-    recipients: Vec<(PubkeyHash, Amount)>,
+    request: SpendRequest,
     _turn: MutexGuard<'static, ()>,
 }
 
@@ -52,7 +51,7 @@ impl KeyedRequest {
         let _turn = lock(&KEYS[usize::from(sha256(trim(&id).as_bytes())[0])]);
         Self {
             id,
-            recipients: request.recipients.clone(),
+            request: request.clone(),
             _turn,
         }
     }
@@ -110,7 +109,7 @@ impl KeyedRequest {
         let Some(tag) = self.tag(open) else {
             return Ok(None);
         };
-        match tagged::find(context, open, tag, &self.recipients)? {
+        match tagged::find(context, open, tag, &self.request)? {
             Some(Tagged::Equal { txid, fee, change }) => {
                 let first = self.record_of(open.chain, txid, fee, change);
                 open.wallet.record_id(first.clone())?;
@@ -141,9 +140,10 @@ impl KeyedRequest {
             .expect("a wallet's accounts have valid xpubs"))
     }
 
+    /// Only the recipients and their amounts count, so that a retry may have a new fee estimate.
     fn request_hash(&self) -> String {
         let mut bytes = Vec::new();
-        for (hash, amount) in self.recipients.iter().sorted() {
+        for (hash, amount) in self.request.recipients.iter().sorted() {
             bytes.extend(hash.as_bytes());
             bytes.extend(amount.units().to_le_bytes());
         }

@@ -11,7 +11,7 @@ use crate::wallet::spend::tx_builder;
 use crate::wallet::{FeeRate, MAX_TX_BYTES, PaymentError, PaymentTag, WalletCoin};
 
 /// The recipients and options of a transaction to build.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub(crate) struct SpendRequest {
     pub(crate) recipients: Vec<(PubkeyHash, Amount)>,
     /// Indexes of the recipients whose amounts the fee is subtracted from.

@@ -8,6 +8,7 @@ use super::context::WalletContext;
 use super::error::Error;
 use super::fate::id_of;
 use super::open::{OpenWallet, wallet_transaction};
+use super::spend_request::SpendRequest;
 use crate::wallet::{Payee, PaymentTag, TagMatch, TxStatus, WalletTx};
 
 /// A transaction that has the tag of an ID.
@@ -27,7 +28,7 @@ pub(super) fn find(
     context: &WalletContext,
     open: &OpenWallet<'_>,
     tag: PaymentTag,
-    recipients: &[(PubkeyHash, Amount)],
+    request: &SpendRequest,
 ) -> Result<Option<Tagged>, Error> {
     // Anyone can copy a tag, so only a transaction that spends the wallet's coins counts.
     let candidates = open
@@ -38,7 +39,7 @@ pub(super) fn find(
     for candidate in candidates {
         // Its block has just been disconnected, and the next sync has the transaction.
         let tx = wallet_transaction(context, open, &candidate.txid)?.ok_or(Error::CatchingUp)?;
-        let outputs = Outputs::assign(&candidate, recipients);
+        let outputs = Outputs::assign(&candidate, &request.recipients);
         let has_id = match tag.compare(&tx) {
             TagMatch::Full => true,
             TagMatch::LockTime => outputs.is_some() && id_of(context, open, &candidate).is_none(),
@@ -48,9 +49,14 @@ pub(super) fn find(
             continue;
         }
         let fee = candidate.fee.unwrap_or(Amount::ZERO);
+        let subtracted = if request.fee_payers.is_empty() {
+            Amount::ZERO
+        } else {
+            fee
+        };
+        let is_explained = |shortfall: Amount| shortfall <= subtracted;
         match outputs {
-            // The recipients may have paid the fee.
-            Some(outputs) if outputs.shortfall.is_some_and(|shortfall| shortfall <= fee) => {
+            Some(outputs) if outputs.shortfall.is_some_and(is_explained) => {
                 return Ok(Some(Tagged::Equal {
                     txid: candidate.txid,
                     fee,

@@ -110,6 +110,8 @@ fn receipt_after_fee_bumps_is_that_of_the_version_that_the_node_has() {
         }
         let bump = payer.node.call("getpayment", json!([txid]));
         let copy = payer.restore_elsewhere();
+        let more = json!(["*", EXTERNAL, "1.00000001", 0, "a"]);
+        assert_eq!(error_code(&copy, "sendfrom", more), -8);
         let again = copy.wallet_call(COPY, "sendfrom", json!(["*", EXTERNAL, 1, 0, "a"]));
         assert_eq!([&again["txid"], &again["fee"]], [&txid, &bump["fee"]]);
         assert_eq!(again["repeated"], true);
