@@ -138,6 +138,7 @@ fn only_a_page_whose_origin_is_named_may_use_the_faucet() {
     };
     assert_eq!(status("http://other.example"), 403);
     assert_eq!(status("http://shop.example"), 200);
+    assert_eq!(status(explorer(&node).trim_end_matches('/')), 200);
 }
 
 #[test]

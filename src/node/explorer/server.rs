@@ -121,7 +121,9 @@ async fn check_parameters(request: Request, next: Next) -> Response {
 }
 
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
-    let grant = access::cross_origin(&site.config.cors_origins, &request);
+    // The explorer's own pages need no grant, and must not count as allowed only by `*`.
+    let grant = access::cross_origin(&site.config.cors_origins, &request)
+        .filter(|_| site.hosts.check(request.headers()).is_err());
     if let Some(grant) = &grant {
         // The host policy rejects every other origin.
         request.headers_mut().remove(ORIGIN);

@@ -129,6 +129,10 @@ impl Summary {
             .guest
             .filter(|limit| *limit == GuestMining::Off || config.mine_to.is_some());
         notes.extend(limit.map(|limit| limit.describe().to_owned()));
+        let lacks_wallet = context.named_wallet().is_some() && !context.wallet_file.exists();
+        if config.faucet.is_some() && !spec.is_regtest() && lacks_wallet {
+            notes.push("the faucet's wallet does not exist, so the faucet is empty".into());
+        }
         Self {
             version: env!("CARGO_PKG_VERSION"),
             pid: std::process::id(),
