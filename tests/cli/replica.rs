@@ -93,6 +93,24 @@ fn another_container_serves_the_first_node_and_hands_it_back() {
 }
 
 #[test]
+fn container_returns_to_its_node_if_the_first_node_cannot_start() {
+    let host = DataDir::new();
+    let first = start(&host, 1, "");
+    wait_for_node(&host, 1, "node-1");
+    let up = format!("-- up --no-mdns {}", FREE_PORTS.join(" "));
+    let line = replica_line(2, &format!(r#"{up} 2> "$QUARRY_DATADIR/errors""#));
+    let _second = Replica(host.spawn_shell(&line));
+    wait_for_node(&host, 2, "node-2");
+    fs::write(host.file("volume/node-1/quarry.toml"), "thread = 1").unwrap();
+    drop(first);
+    wait_until("container 2 has tried node-1", || {
+        let errors = fs::read_to_string(host.file("errors")).unwrap();
+        errors.contains("returns to node-2")
+    });
+    wait_for_node(&host, 2, "node-2");
+}
+
+#[test]
 fn check_rejects_settings_beside_a_running_node() {
     let host = DataDir::new();
     let _first = start(&host, 1, "");

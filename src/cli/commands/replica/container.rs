@@ -20,6 +20,9 @@ const ABSENCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a container waits at most for the others, before it takes any free node. This exceeds
 /// the time that a node gets to stop.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a container serves its own node again after node 1 has failed in it. Each attempt stops that
+/// node for some seconds. With more, a repaired node 1 would wait longer for a container.
+const TAKEOVER_PAUSE: Duration = Duration::from_secs(60);
 /// A higher number is the random suffix of a container from `docker compose run`.
 const MAX_NUMBER: u32 = 999;
 /// Attempts to take a lock that other containers hold for an instant when they test it.
@@ -49,6 +52,8 @@ pub(super) struct Container {
     /// How many containers with a lower number run, and since when.
     predecessors: u32,
     last_change: Instant,
+    /// The container does not take over node 1 before this time.
+    next_takeover: Instant,
     _lock: Option<File>,
 }
 
@@ -61,6 +66,7 @@ impl Container {
             number: None,
             predecessors: 0,
             last_change: now,
+            next_takeover: now,
             _lock: None,
         };
         if let Some(number) = number_in(host) {
@@ -92,6 +98,15 @@ impl Container {
         self.number == Some(self.predecessors + 1)
     }
 
+    /// Leaves node 1 alone for a while, because it has failed in this container.
+    pub(super) fn pause_takeover(&mut self, now: Instant) {
+        self.next_takeover = now + TAKEOVER_PAUSE;
+    }
+
+    fn is_due_for_first_node(&self, now: Instant) -> bool {
+        self.predecessors == 0 && now >= self.next_takeover
+    }
+
     fn is_served(&self, node: u32) -> bool {
         is_locked(&self.volume.host_file(node))
     }
@@ -107,7 +122,7 @@ impl Container {
         self.count_predecessors(now);
         // Without a number, there is no order to wait for.
         let may_wait = self.number.is_some() && waited < CLAIM_TIMEOUT;
-        if self.predecessors == 0 {
+        if self.is_due_for_first_node(now) {
             if may_wait && !self.is_settled(now) {
                 return Ok(None);
             }
@@ -137,7 +152,7 @@ impl Container {
         if claim.node == FIRST_NODE {
             return self.predecessors > 0;
         }
-        self.predecessors == 0 && self.is_settled(now) && !self.is_served(FIRST_NODE)
+        self.is_due_for_first_node(now) && self.is_settled(now) && !self.is_served(FIRST_NODE)
     }
 
     fn claim(&self, node: u32) -> io::Result<Option<Claim>> {
@@ -297,6 +312,20 @@ mod tests {
         assert_eq!(host, "quarry-node-2\n");
         service.start(1);
         assert_eq!(service.pass(2), [1, 2, 3]);
+    }
+
+    #[test]
+    fn container_in_which_node_1_has_failed_serves_its_own_node_for_a_while() {
+        let mut service = Service::with(&[1, 2, 3]);
+        service.stop(1);
+        assert_eq!(service.pass(12), [1, 3]);
+        let second = service.running.get_mut(&2).unwrap();
+        second.container.pause_takeover(service.now);
+        second.claim = None;
+        second.previous = Some(2);
+        assert_eq!(service.pass(1), [2, 3]);
+        assert_eq!(service.pass(58), [2, 3]);
+        assert_eq!(service.pass(2), [1, 3]);
     }
 
     #[test]

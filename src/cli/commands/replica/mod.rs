@@ -75,7 +75,8 @@ struct Replica<'a> {
 
 /// Why a replica no longer serves a node.
 enum End {
-    Exited(ExitStatus),
+    /// The node has stopped on request.
+    Stopped(ExitStatus),
     MustMove,
 }
 
@@ -99,25 +100,42 @@ impl Replica<'_> {
         }
         let container = Container::announce(&self.volume, &self.args.host, Instant::now());
         let mut container = container.or_fail_to("lock this container's file")?;
-        while let Some(claim) = self.wait_for_claim(&mut container)? {
+        let mut previous = link::node(&self.link);
+        while let Some(claim) = self.wait_for_claim(&mut container, previous)? {
+            if claim.node != FIRST_NODE {
+                previous = Some(claim.node);
+            }
             let dir = self.node_dir(claim.node)?;
             link::set(&self.link, &dir)?;
-            let settings = Settings::read(self.args, global, up, &dir)?;
-            match self.serve(&mut container, &claim, &settings)? {
-                End::Exited(status) => return result_of(status),
-                End::MustMove => self.out.note(format_args!(
+            let end = Settings::read(self.args, global, up, &dir)
+                .and_then(|settings| self.serve(&mut container, &claim, &settings));
+            let own_node = previous.filter(|node| *node != claim.node);
+            match (end, own_node) {
+                (Ok(End::Stopped(status)), _) => return result_of(status),
+                (Ok(End::MustMove), _) => self.out.note(format_args!(
                     "note: this container no longer serves node-{}, because node-1 runs in the \
                      container with the lowest number",
                     claim.node
                 )),
+                // A broken node 1 must not take a healthy node down.
+                (Err(error), Some(node)) => {
+                    self.out.warn(&format!(
+                        "node-1 has failed, so this container returns to node-{node}: {error}"
+                    ));
+                    container.pause_takeover(Instant::now());
+                }
+                (Err(error), _) => return Err(error),
             }
         }
         Ok(())
     }
 
-    /// Returns `None` if a signal ends the wait.
-    fn wait_for_claim(&self, container: &mut Container) -> CliResult<Option<Claim>> {
-        let previous = link::node(&self.link);
+    /// Returns `None` if a signal ends the wait. `previous` is the node to return to.
+    fn wait_for_claim(
+        &self,
+        container: &mut Container,
+        previous: Option<u32>,
+    ) -> CliResult<Option<Claim>> {
         link::clear(&self.link)?;
         let begin = Instant::now();
         while !self.has_stop_signal.load(Ordering::Relaxed) {
@@ -159,7 +177,10 @@ impl Replica<'_> {
         let mut last_upkeep = Instant::now();
         loop {
             if let Some(status) = node.exit_status().or_fail_to("wait for the node")? {
-                return Ok(End::Exited(status));
+                if !is_stopping && !status.success() {
+                    return Err(CliError::Failure(format!("the node has ended: {status}")));
+                }
+                return Ok(End::Stopped(status));
             }
             if self.has_stop_signal.swap(false, Ordering::Relaxed) {
                 node.terminate();
