@@ -22,8 +22,8 @@ struct Case {
     chain: Vec<String>,
     env: BTreeMap<String, String>,
     /// Command lines, each with the output that the release gave. Without an output, the command
-    /// only has to succeed.
-    answers: Vec<(Vec<String>, Option<Value>)>,
+    /// only has to succeed. An argument is a string or a number.
+    answers: Vec<(Vec<Value>, Option<Value>)>,
 }
 
 /// An archive's `lab.json`, which describes the stopped lab in the directory `lab`.
@@ -147,6 +147,13 @@ fn extract_archives_with(name: &str) -> Vec<DataDir> {
     directories
 }
 
+fn word(argument: &Value) -> String {
+    match argument {
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
 /// Reads a command's output as JSON, or else as one string.
 fn parse(output: &str) -> Value {
     serde_json::from_str(output).unwrap_or_else(|_| json!(output))
@@ -170,7 +177,8 @@ fn check(archive: &Path, case: Case) {
     for (name, value) in case.env {
         datadir.set(name.leak(), value);
     }
-    for (words, expected) in &case.answers {
+    for (arguments, expected) in &case.answers {
+        let words: Vec<String> = arguments.iter().map(word).collect();
         let words: Vec<_> = words.iter().map(String::as_str).collect();
         let output = datadir.run(&[&chain[..], &words].concat()).ok();
         let Some(expected) = expected else { continue };
