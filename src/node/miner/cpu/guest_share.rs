@@ -10,12 +10,16 @@ const SHARE_DIVISOR: f64 = 20.0;
 
 /// Returns a guest's share of the rate that mines a child of `parent` in the target spacing.
 ///
+/// A difficulty above that of the genesis block does not raise the share. The guests' own work raises
+/// the difficulty, so twenty guests that followed it would drive each other to full speed.
+///
 /// The share ignores the emergency difficulty adjustment. A late block therefore gets easier for a
 /// guest too, which keeps a chain alive whose other miners have left.
 pub(crate) fn guest_share(spec: &ChainSpec, parent: &ParentContext) -> HashRate {
     let bits = required_bits(spec, parent, parent.latest_time).base;
     let target = bits.to_target().unwrap_or_else(|_| spec.pow_limit_target());
-    let network_rate = target.work().to_f64() / f64::from(spec.target_spacing);
+    let work = target.work().to_f64().min(spec.initial_work());
+    let network_rate = work / f64::from(spec.target_spacing);
     HashRate::saturating(network_rate / SHARE_DIVISOR)
 }
 
@@ -26,17 +30,27 @@ mod tests {
 
     use super::*;
 
+    /// 256 times as hard as the genesis block of `dev`.
+    const HARDER: CompactTarget = CompactTarget(0x1d07_ffff);
+
+    fn share_at(spec: &ChainSpec, bits: CompactTarget) -> f64 {
+        let mut parent = *HeaderChain::from_genesis(spec).tip_context();
+        parent.base = bits;
+        guest_share(spec, &parent).get()
+    }
+
     #[test]
     fn share_is_a_twentieth_of_the_rate_that_the_difficulty_needs() {
+        let mut spec = ChainSpec::dev();
+        spec.genesis.bits = HARDER;
+        // An easy block needs 2^21 hashes every 10 s.
+        assert_eq!(share_at(&spec, spec.pow_limit).round(), 10_486.0);
+        assert_eq!((share_at(&spec, HARDER) / 256.0).round(), 10_486.0);
+    }
+
+    #[test]
+    fn difficulty_that_guests_have_raised_does_not_raise_their_share() {
         let spec = ChainSpec::dev();
-        let mut parent = *HeaderChain::from_genesis(&spec).tip_context();
-        // A block needs 2^21 hashes every 10 s.
-        assert_eq!(guest_share(&spec, &parent).get().round(), 10_486.0);
-        // This target is 256 times as hard.
-        parent.base = CompactTarget(0x1d07_ffff);
-        assert_eq!(
-            (guest_share(&spec, &parent).get() / 256.0).round(),
-            10_486.0
-        );
+        assert_eq!(share_at(&spec, HARDER).round(), 10_486.0);
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use quarry_core::consensus::{ChainSpec, ParentContext, Retarget};
 use quarry_core::os::threads::BACKGROUND_NICENESS;
-use quarry_core::primitives::{BlockHash, PubkeyHash};
+use quarry_core::primitives::{BlockHash, CompactTarget, PubkeyHash};
 
 use crate::chain::testing::key_hash;
 use crate::miner::template::Template;
@@ -324,8 +324,8 @@ fn paced(node: &Node, config: MinerConfig, rate: &str) -> (MinerHandle, MinerTas
 }
 
 #[test]
-fn guest_share_follows_the_difficulty_and_limits_the_requested_rate() {
-    let node = Node::with_spec(ChainSpec {
+fn guest_share_falls_with_the_difficulty_and_limits_the_requested_rate() {
+    let mut spec = ChainSpec {
         name: "unit".into(),
         retarget: Retarget::Exponential {
             half_life: 6000,
@@ -333,7 +333,9 @@ fn guest_share_follows_the_difficulty_and_limits_the_requested_rate() {
             stall_doubling: 600,
         },
         ..ChainSpec::regtest()
-    });
+    };
+    spec.genesis.bits = CompactTarget(0x2000_ffff);
+    let node = Node::with_spec(spec);
     let chain = node.chain.reader();
     let share = || Some(guest_share(chain.spec(), &chain.parent_context()));
     let config = MinerConfig {
@@ -344,8 +346,9 @@ fn guest_share_follows_the_difficulty_and_limits_the_requested_rate() {
     let first_share = share();
     assert_eq!(miner.target_hash_rate(), first_share);
 
-    node.generate(30);
-    assert!(share() > first_share);
+    // These blocks come years after the genesis block.
+    node.generate(2);
+    assert!(share() < first_share);
     wait_until("the new share", || miner.target_hash_rate() == share());
     miner.set_hash_rate(None);
     assert_eq!(miner.target_hash_rate(), share());
