@@ -142,6 +142,32 @@ fn check_rejects_settings_beside_a_running_node() {
 }
 
 #[test]
+fn check_reads_the_flags_of_the_command() {
+    let mut host = DataDir::new();
+    host.set("QUARRY_REPLICA_CHECK", "true");
+    host.shell(&replica_line(1, "-- up --threads 1")).ok();
+    host.shell(&replica_line(1, "-- up --thread 1"))
+        .fails(2, &["--thread"]);
+    host.shell(&replica_line(1, "-- up --mining-address typo"))
+        .fails(2, &["--mining-address"]);
+}
+
+#[test]
+fn check_leaves_a_new_volume_new() {
+    let host = DataDir::new();
+    fs::create_dir_all(host.file("volume/lost+found")).unwrap();
+    check(&host, "QUARRY_CHAIN=/missing.toml").fails(2, &["/missing.toml"]);
+    check(&host, "QUARRY_REPLICA_BLOCK_TIME=2s").ok();
+    check(&host, "QUARRY_CHAIN=$QUARRY_DATADIR/volume/own.toml").ok();
+    let mut names: Vec<_> = fs::read_dir(host.file("volume"))
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name())
+        .collect();
+    names.sort();
+    assert_eq!(names, ["credentials.lock", "lost+found"]);
+}
+
+#[test]
 fn volume_stays_on_the_chain_on_which_it_has_started() {
     let name = |host: &DataDir| {
         let shown = host.shell(&replica_line(1, "-- --json chain show")).ok();

@@ -164,6 +164,7 @@ test_backup() {
     stop_guest
     destroy
     head -c 9000 "$backup" > "$scratch/part.tar.gz"
+    QUARRY_MINING_ADDRESS=typo check "a rejected start creates no network" fails_with 'were rejected' network
     check "a part of a backup is rejected" fails_with 'nothing was restored' network --restore "$scratch/part.tar.gz"
     check "one command restores the whole" start --restore "$backup"
     check "with its nodes, of which one was stopped" prints "4 node(s)" cat "$scratch/printed"
@@ -188,6 +189,8 @@ test_rejected_settings() {
     QUARRY_CHAIN=$scratch/missing.toml check "a spec outside the container changes nothing" is_untouched_by missing.toml
     QUARRY_BLOCK_TIME=2s check "nor does a block time for an existing chain" is_untouched_by 'only to a new network'
     QUARRY_MINING_ADDRESS=typo check "nor an invalid address" is_untouched_by mining-address
+    echo 'services: {node: {command: [up, --thread, "1"]}}' > "$scratch/typo.yaml"
+    COMPOSE_FILE=$root/compose.yaml:$scratch/typo.yaml check "nor a mistyped flag of an override" is_untouched_by "'--thread'"
     quietly docker run --detach --name "$neighbour" --publish 127.0.0.1::7667 "$QUARRY_IMAGE" up --no-mine
     QUARRY_DASHBOARD_PORT=$(docker port "$neighbour" 7667 | cut -d : -f 2) check "nor a port in use" is_untouched_by 'were rejected'
     quietly docker rm --force --volumes "$neighbour"
@@ -248,7 +251,7 @@ QUARRY_LAN_ADDRESS=$(docker network inspect --format '{{(index .IPAM.Config 0).G
 export QUARRY_LAN_ADDRESS
 check "the network starts" start
 before=$addresses
-password=$(compose exec -T node cat /data/credentials/rpc-password)
+password=$(compose exec -T entrance cat /data/credentials/rpc-password)
 confirm
 first=$(rpc getblockhash 1)
 test_guest

@@ -38,7 +38,7 @@ pub(crate) struct ReplicaArgs {
     )]
     pub(crate) port_prefix: u16,
     /// Only check that the first node would accept the settings; the network may be running
-    #[arg(long)]
+    #[arg(long, env = "QUARRY_REPLICA_CHECK")]
     pub(crate) check: bool,
     /// The command to run; any other than `up` uses the first node's data directory
     #[arg(last = true, value_name = "COMMAND")]

@@ -45,21 +45,18 @@ pub(super) fn run(global: &GlobalArgs, args: &ReplicaArgs) -> CliResult {
         out: Output::new(global.json),
         has_stop_signal: Arc::default(),
     };
+    let words = iter::once("quarry").chain(args.words.iter().map(String::as_str));
+    let command = Args::read(words.map(OsString::from));
+    if args.check {
+        return replica.check(command);
+    }
     let prepared = replica.volume.prepare(args.block_time);
     prepared.or_fail_to(format!("prepare {}", args.volume.display()))?;
-    let words = iter::once("quarry").chain(args.words.iter().map(String::as_str));
-    match Args::read(words.map(OsString::from)) {
+    match command {
         Ok(Args {
             mut global,
             command: Command::Up(up),
-        }) => {
-            if args.check {
-                replica.check(&mut global, &up)
-            } else {
-                replica.supervise(&mut global, &up)
-            }
-        }
-        Ok(_) if args.check => Err(CliError::usage("--check needs the command `up`")),
+        }) => replica.supervise(&mut global, &up),
         // The command itself reports its usage errors.
         Ok(_) | Err(_) => replica.exec_on_first_node(),
     }
@@ -81,9 +78,18 @@ enum End {
 }
 
 impl Replica<'_> {
-    fn check(&self, global: &mut GlobalArgs, up: &UpArgs) -> CliResult {
+    fn check(&self, command: Result<Args, clap::Error>) -> CliResult {
+        let mut args = command.map_err(|error| {
+            let text = error.to_string();
+            CliError::usage(text.trim_start_matches("error: ").trim_end())
+        })?;
+        let Command::Up(up) = &args.command else {
+            return Err(CliError::usage("--check needs the command `up`"));
+        };
+        let trial = self.volume.prepare_for_trial(self.args.block_time);
+        let _trial = trial.or_fail_to(format!("prepare {}", self.args.volume.display()))?;
         let dir = self.node_dir(FIRST_NODE)?;
-        Settings::read(self.args, global, up, &dir)?.check()
+        Settings::read(self.args, &mut args.global, up, &dir)?.check()
     }
 
     /// Runs a command such as `docker compose run node create-wallet` on the data behind the entrance.

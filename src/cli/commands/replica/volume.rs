@@ -76,8 +76,34 @@ impl Volume {
 
     /// Creates the network and the credentials, unless the volume has them. `block_time` is in seconds.
     pub(super) fn prepare(&self, block_time: Option<u32>) -> io::Result<()> {
-        let lock = File::create(self.0.join("credentials.lock"))?;
-        lock.lock()?;
+        let _lock = self.lock()?;
+        self.create_missing(block_time)
+    }
+
+    /// Like [`Self::prepare`], but a new volume is new again when the result is dropped. It can then still
+    /// get another block time, or a backup.
+    pub(super) fn prepare_for_trial(&self, block_time: Option<u32>) -> io::Result<Option<Trial>> {
+        let lock = self.lock()?;
+        let mut trial = None;
+        if !self.0.join(CREDENTIALS).exists() {
+            trial = Some(Trial {
+                volume: self.clone(),
+                earlier_entries: self.entries()?,
+                _lock: lock,
+            });
+        }
+        self.create_missing(block_time)?;
+        Ok(trial)
+    }
+
+    /// Waits until no other container prepares the volume.
+    fn lock(&self) -> io::Result<File> {
+        let file = File::create(self.0.join("credentials.lock"))?;
+        file.lock()?;
+        Ok(file)
+    }
+
+    fn create_missing(&self, block_time: Option<u32>) -> io::Result<()> {
         if !self.own_spec().exists() {
             let spec = new_network(block_time)?;
             write_atomic(&self.own_spec(), spec.to_toml().as_bytes(), Readers::Owner)?;
@@ -122,6 +148,24 @@ impl Volume {
         let new = self.0.join("network.toml.new");
         write_atomic(&new, spec.to_toml().as_bytes(), Readers::AsUsual)?;
         fs::rename(new, self.0.join(DEFAULT_SPEC))
+    }
+}
+
+/// Removes on drop what has been added to a new volume. Its lock keeps all replicas from starting meanwhile.
+pub(super) struct Trial {
+    volume: Volume,
+    earlier_entries: Vec<PathBuf>,
+    _lock: File,
+}
+
+impl Drop for Trial {
+    fn drop(&mut self) {
+        for path in self.volume.entries().unwrap_or_default() {
+            if !self.earlier_entries.contains(&path) {
+                // What stays is part of a valid volume.
+                let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
+            }
+        }
     }
 }
 
