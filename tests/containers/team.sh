@@ -151,6 +151,7 @@ test_backup() {
     tip=$(rpc getblockhash $height)
     quietly docker stop "$(compose ps -q node | tail -n 1)"
     test_lossy_backup
+    test_interrupted_backup
     git init --quiet "$scratch"
     check "one command saves the network" quietly "$root/deploy/network" --backup "$backup"
     check "in a private file" is 600 stat --format %a "$backup"
@@ -166,6 +167,9 @@ test_backup() {
     head -c 9000 "$backup" > "$scratch/part.tar.gz"
     QUARRY_MINING_ADDRESS=typo check "a rejected start creates no network" fails_with 'were rejected' network
     check "a part of a backup is rejected" fails_with 'nothing was restored' network --restore "$scratch/part.tar.gz"
+    QUARRY_FAUCET=lots check "a restore with a rejected setting says how to go on" \
+        fails_with 'without --restore, and with --num-nodes 4' network --restore "$backup"
+    destroy
     check "one command restores the whole" start --restore "$backup"
     check "with its nodes, of which one was stopped" prints "4 node(s)" cat "$scratch/printed"
     check "its addresses and its token" test "$addresses" = "$before"
@@ -210,6 +214,25 @@ END
     check "and leaves no file" test -z "$(find "$scratch" -name 'cut.*')"
 }
 
+# The stub is a user who presses Ctrl-C during the copy, and again while the nodes start.
+test_interrupted_backup() {
+    local running
+    running=$(docker ps --quiet --filter "label=com.docker.compose.project=$COMPOSE_PROJECT_NAME" | sort)
+    cat > "$scratch/bin/docker" << END
+#!/bin/bash
+if [[ \$* == *'tar -cz'* ]] || { [ "\$1" = start ] && mkdir "$scratch/interrupted" 2> /dev/null; }; then
+    kill -INT 0
+    exit 130
+fi
+exec $(command -v docker) "\$@"
+END
+    PATH=$scratch/bin:$PATH check "two interruptions end a backup" \
+        fails_with 'Starting the nodes again' setsid --wait "$root/deploy/network" --backup "$scratch/cut.tar.gz"
+    check "but the nodes run again" \
+        test "$(docker ps --quiet --filter "label=com.docker.compose.project=$COMPOSE_PROJECT_NAME" | sort)" = "$running"
+    check "and no file is left" test -z "$(find "$scratch" -name 'cut.*')"
+}
+
 test_other_volumes() {
     local chain
     destroy
@@ -249,7 +272,9 @@ clean || true # after an interrupted run
 quietly docker network create "$lan"
 QUARRY_LAN_ADDRESS=$(docker network inspect --format '{{(index .IPAM.Config 0).Gateway}}' "$lan")
 export QUARRY_LAN_ADDRESS
+network > "$scratch/parallel" 2>&1 &
 check "the network starts" start
+check "also twice at once" wait $!
 before=$addresses
 password=$(compose exec -T entrance cat /data/credentials/rpc-password)
 confirm
