@@ -19,6 +19,14 @@ RUN if command -v c++ && ls /usr/lib/llvm-*/lib/libclang*.so* /usr/lib/llvm-*/li
 WORKDIR /build
 COPY Cargo.toml Cargo.lock ./
 COPY src/core/Cargo.toml src/core/
+COPY src/chain/Cargo.toml src/chain/
+COPY src/http/Cargo.toml src/http/
+COPY src/mempool/Cargo.toml src/mempool/
+COPY src/network/Cargo.toml src/network/
+COPY src/miner/Cargo.toml src/miner/
+COPY src/wallet/Cargo.toml src/wallet/
+COPY src/rpc/Cargo.toml src/rpc/
+COPY src/explorer/Cargo.toml src/explorer/
 COPY src/node/Cargo.toml src/node/
 COPY src/sim/Cargo.toml src/sim/
 COPY src/pages/Cargo.toml src/pages/
@@ -28,7 +36,7 @@ COPY fuzz/Cargo.toml fuzz/
 COPY tests/support/Cargo.toml tests/support/
 COPY deploy/rocksdb deploy/
 RUN mkdir benches && for crate in src/*/; do echo '//! Empty.' > "$crate/lib.rs"; done \
-    && printf '%s\n' '//! Empty.' 'fn main() {}' | tee src/main.rs src/node/build.rs > build.rs \
+    && printf '%s\n' '//! Empty.' 'fn main() {}' | tee src/main.rs src/network/build.rs > build.rs \
     && for bench in $(sed -n '/^\[\[bench]]/,/^name/s/^name *= *"\(.*\)"/\1/p' Cargo.toml); do \
          echo 'fn main() {}' > "benches/$bench.rs"; \
        done \

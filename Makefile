@@ -74,14 +74,14 @@ test: ## Run the tests that need only the build's tools and Python 3, with sampl
 	@deploy/setup runner
 	@$(SAMPLE) $(WITH_SUMMARY) --left-out '$(FURTHER_SUITES)' $(NEXTEST) --workspace --tests $(ARGS)
 
-# These suites are the tasks test-NAME. Each other suite is a test program of quarry or of quarry-node.
+# These suites are the tasks test-NAME. Each other suite is a test program of quarry or of quarry-chain.
 TASK_SUITES := unit fuzz sim $(FURTHER_SUITES)
 PROGRAM_SUITES := $(patsubst tests/%.rs,%,$(subst /main.rs,.rs,$(wildcard tests/*.rs tests/*/main.rs)))
 SUITES := $(TASK_SUITES) $(PROGRAM_SUITES)
 # SUITE is a regular expression for whole names, such as cli or '(cli|lab)'.
 SELECTED := $(if $(SUITE),$(shell printf '%s\n' $(SUITES) | grep -xE -e '$(SUITE)'))
 
-suite: $(addprefix test-,$(filter $(TASK_SUITES),$(SELECTED))) ## Build and run one suite, such as SUITE=unit, pages or cli; ARGS selects tests in it, and CRATE=sim the unit tests of one crate
+suite: $(addprefix test-,$(filter $(TASK_SUITES),$(SELECTED))) ## Build and run one suite, such as SUITE=unit, pages or cli; ARGS selects tests in it, and CRATE=wallet the unit tests of one crate
 	$(if $(SELECTED),,$(error unknown SUITE '$(SUITE)': expected one of $(SUITES)))
 ifneq ($(filter $(PROGRAM_SUITES),$(SELECTED)),)
 	@deploy/setup runner
@@ -90,13 +90,16 @@ else
 	@:
 endif
 
+# Selecting quarry too gives the dependencies the features of the whole build, so that they are not compiled again.
+UNIT_TESTS = $(if $(CRATE),-p quarry $(addprefix -p quarry-,$(CRATE)) --lib,--lib --bins)
+
 test-unit:
 	@deploy/setup runner
-	exec env $(TEST_ENV) $(if $(filter core sim pages playground,$(CRATE)),cargo,$(CARGO)) nextest run $(TEST_BUILD) $(addprefix -p quarry-,$(CRATE)) --lib --bins $(ARGS)
+	exec env $(TEST_ENV) $(if $(filter core http sim pages playground,$(CRATE)),cargo,$(CARGO)) nextest run $(TEST_BUILD) $(UNIT_TESTS) $(ARGS)
 
 test-sim:
 	@deploy/setup runner
-	$(NEXTEST) --lib -E 'test(network::sync::tests::)' $(ARGS)
+	$(NEXTEST) -p quarry -p quarry-network --lib -E 'test(/^sync::tests::/)' $(ARGS)
 
 test-pages:
 	@deploy/setup node
@@ -133,7 +136,7 @@ test-fuzz:
 
 test-long: #- Run the long variants of the tests in `make test`
 	@deploy/setup tests browsers
-	NODE_TESTS_OPT_LEVEL=1 QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --run-ignored all _long_variant _for_every_seed _for_a_year
+	NETWORK_TESTS_OPT_LEVEL=1 QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --run-ignored all _long_variant _for_every_seed _for_a_year
 	$(MAKE) chaos-network SIZE=large
 	$(BROWSER_PYTHON) -m pytest tests/browser -m long
 
@@ -176,7 +179,7 @@ test-containers: dist #- Test the image alone and under Compose, the Helm chart 
 
 compat: ## Check the documented names, the bytes on the wire, and the stored data of every release (docs/compatibility.md)
 	@deploy/setup runner
-	$(NEXTEST) --lib --test cli compat:: wire::tests:: wallet::persist::tests::
+	$(NEXTEST) --lib --test cli compat:: wire::tests:: persist::tests::
 
 oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
 	@deploy/setup oracle
@@ -185,7 +188,7 @@ oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACT
 
 sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (1)
 	@deploy/setup tests
-	NODE_TESTS_OPT_LEVEL=1 QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
+	NETWORK_TESTS_OPT_LEVEL=1 QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
 	  $(TEST_CARGO) test $(TEST_BUILD) --lib -- --include-ignored --nocapture _converge _for_a_year
 
 calibrate: ## Check the symmetry, intervals and theories of results, in CASES (320) random scenarios from seed FIRST (1)

@@ -10,17 +10,16 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quarry_chain::system_clock;
 use quarry_core::primitives::{CompactTarget, Encode, Transaction};
-use quarry_node::chain::system_clock;
-use quarry_node::mempool::{self, MempoolHandle, MempoolTask, Policy, TxSource};
-use quarry_node::wire::{decode_transaction_batch, encode_transaction_batch};
+use quarry_mempool::{MempoolHandle, MempoolTask, Policy, TxSource};
+use quarry_network::wire::{decode_transaction_batch, encode_transaction_batch};
+use tempfile::TempDir;
 use test_support::bench::chain::{self, Chain, owner, pay, pay_all};
 use test_support::bench::datadir;
 use test_support::bench::http::{self, Client};
 use test_support::bench::node;
 use test_support::harness;
-
-use tempfile::TempDir;
 
 /// Name of the benchmark's chain.
 const CHAIN: &str = "bench-mempool";
@@ -136,7 +135,7 @@ struct Pool {
 
 impl Pool {
     fn new(chain: &Chain, policy: Policy) -> Self {
-        let started = mempool::spawn(chain.handle.clone(), policy, system_clock());
+        let started = quarry_mempool::spawn(chain.handle.clone(), policy, system_clock());
         let (handle, task) = started.expect("a thread");
         Self {
             handle,

@@ -5,7 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Each module and the modules of its own crate that it may import, lowest layer first.
+/// The crates that make up a node. Cargo enforces their order.
+const NODE_CRATES: [&str; 9] = [
+    "chain", "http", "mempool", "network", "miner", "wallet", "rpc", "explorer", "node",
+];
+
+/// Each module of the other crates, and the modules of its own crate that it may import, lowest layer first.
 const LAYERS: &[(&str, &str)] = &[
     ("core/util", ""),
     ("core/os", "util"),
@@ -14,30 +19,6 @@ const LAYERS: &[(&str, &str)] = &[
     ("core/keys", "util primitives"),
     ("core/consensus", "util primitives keys"),
     ("core/sha256d", "sha256 primitives consensus"),
-    ("node/wire", ""),
-    ("node/http", ""),
-    ("node/events", ""),
-    ("node/storage", ""),
-    ("node/chain", "events storage"),
-    ("node/mempool", "events storage chain"),
-    ("node/wallet", "storage"),
-    ("node/miner", "http events chain mempool"),
-    ("node/network", "wire events chain mempool"),
-    ("node/wallet_service", "events storage chain mempool wallet"),
-    ("node/snapshot", "storage chain wallet"),
-    (
-        "node/rpc",
-        "http events chain mempool wallet miner network wallet_service snapshot",
-    ),
-    (
-        "node/explorer",
-        "http events storage chain mempool miner network",
-    ),
-    (
-        "node/node",
-        "http events storage chain mempool wallet miner network wallet_service snapshot rpc \
-         explorer",
-    ),
     ("sim/error", ""),
     ("sim/statistics", ""),
     ("sim/model", "error statistics"),
@@ -56,15 +37,12 @@ const LAYERS: &[(&str, &str)] = &[
 
 /// External crates and the only modules that may use them.
 const CONFINED: [(&str, &str); 6] = [
-    (
-        "bitcoin",
-        "node/wallet node/rpc/json/script_asm node/explorer/format",
-    ),
-    ("rocksdb", "node/storage"),
-    ("bincode", "node/storage"),
+    ("bitcoin", "wallet rpc/json/script_asm explorer/format"),
+    ("rocksdb", "chain/storage"),
+    ("bincode", "chain/storage"),
     ("k256", "core/keys"),
-    ("prost", "node/wire"),
-    ("libp2p", "node/network"),
+    ("prost", "network/wire"),
+    ("libp2p", "network"),
 ];
 
 /// The only files with `unsafe`: the SIMD kernels.
@@ -116,7 +94,17 @@ fn product_code(path: &Path) -> String {
 fn module_of(path: &Path) -> String {
     let relative = path.strip_prefix(root().join("src")).expect("it is in src");
     let name = relative.with_extension("").to_string_lossy().into_owned();
-    name.trim_end_matches("/mod").to_owned()
+    let name = name.trim_end_matches("/mod");
+    name.trim_end_matches("/lib").to_owned()
+}
+
+/// Returns whether `module` is `parent` or lies below it.
+fn is_in(module: &str, parent: &str) -> bool {
+    Path::new(module).starts_with(parent)
+}
+
+fn is_of_the_node(module: &str) -> bool {
+    NODE_CRATES.iter().any(|name| is_in(module, name))
 }
 
 /// Returns a module's row of [`LAYERS`], such as `lab/nodes`.
@@ -200,7 +188,7 @@ fn resolve(
     for (index, part) in path.split(" as ").next()?.split("::").enumerate() {
         match part {
             "self" => {}
-            "crate" => module.truncate(module.find('/')?),
+            "crate" => module.truncate(module.find('/').unwrap_or(module.len())),
             "super" => module.truncate(module.rfind('/')?),
             name if files.contains_key(&format!("{module}/{name}")) => {
                 module += &format!("/{name}")
@@ -223,12 +211,14 @@ fn resolve(
     files.contains_key(&module).then_some(module)
 }
 
-/// Maps each file of the four lower crates to the files of its crate that it imports. See [`resolve`].
+/// Maps each file of the libraries to the files of its crate that it imports. See [`resolve`].
 fn imports(follows: bool) -> BTreeMap<String, BTreeSet<String>> {
-    let files: BTreeMap<_, _> = ["core", "node", "sim", "lab"]
+    let files: BTreeMap<_, _> = ["core", "sim", "lab"]
         .into_iter()
+        .chain(NODE_CRATES)
         .flat_map(|krate| sources(&root().join("src").join(krate)))
-        .filter(|path| !path.ends_with("lib.rs") && !product_code(path).is_empty())
+        .filter(|path| !path.ends_with("lib.rs") || is_of_the_node(&module_of(path)))
+        .filter(|path| !product_code(path).is_empty())
         .map(|path| (module_of(&path), paths(&product_code(&path))))
         .collect();
     let imports_of = |(file, paths): (&String, &Vec<String>)| {
@@ -262,6 +252,9 @@ fn cycles(mut graph: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTr
 fn modules_import_only_what_their_row_lists() {
     let mut wrong = Vec::new();
     for (file, imports) in imports(false) {
+        if is_of_the_node(&file) {
+            continue;
+        }
         let layer = layer_of(&file);
         let row = LAYERS.iter().find(|(name, _)| *name == layer);
         let (_, allowed) = row.unwrap_or_else(|| panic!("src/{layer} is not in the table"));
@@ -274,15 +267,30 @@ fn modules_import_only_what_their_row_lists() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Cargo would let the lab use any module of the node and of the simulator.
+/// These modules are layers of their own, below or above the rest of their crate.
 #[test]
-fn lab_reaches_nodes_through_their_servers_and_the_simulator_through_traits() {
+fn formats_import_nothing_else_and_wallet_files_need_no_service() {
+    let graph = imports(true);
+    for (file, imports) in graph.iter().filter(|(file, _)| file.contains('/')) {
+        for import in imports {
+            for lowest in ["chain/storage", "chain/events", "network/wire"] {
+                let is_allowed = !is_in(file, lowest) || is_in(import, lowest);
+                assert!(is_allowed, "{file} imports {import}");
+            }
+            for highest in ["wallet/service", "wallet/snapshot"] {
+                let is_allowed = !is_in(import, highest) || is_in(file, highest);
+                assert!(is_allowed, "{file} imports {import}");
+            }
+        }
+    }
+    assert!(graph["chain/connect"].contains("chain/storage/batch"));
+}
+
+/// Cargo would let the lab use any module of the simulator.
+#[test]
+fn lab_reaches_the_simulator_through_traits() {
     for path in sources(&root().join("src/lab")) {
         let code = product_code(&path);
-        for rest in code.split("quarry_node::").skip(1) {
-            let allowed = ["http", "rpc", "explorer", "node"];
-            assert!(allowed.iter().any(|it| rest.starts_with(it)), "{path:?}");
-        }
         let layer = layer_of(&module_of(&path));
         if !matches!(&*layer, "lab/experiment" | "lab/session") {
             for module in ["simulator", "scenario", "report", "program", "live"] {
@@ -312,13 +320,16 @@ fn lower_crates_log_only_with_a_documented_target() {
 #[test]
 fn command_line_simulator_lab_and_explorer_have_no_import_cycle() {
     // A subdirectory of the explorer counts as one file.
-    let node = |file: &str| match file.strip_prefix("node/") {
-        Some(rest) => layer_of(rest),
-        None => file.to_owned(),
+    let node = |file: &str| {
+        if is_in(file, "explorer") {
+            layer_of(file)
+        } else {
+            file.to_owned()
+        }
     };
     let mut left: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for (file, imports) in imports(false) {
-        if ["cli/", "sim/", "lab/", "node/explorer"]
+        if ["cli/", "sim/", "lab/", "explorer"]
             .iter()
             .any(|it| file.starts_with(it))
         {
@@ -338,21 +349,21 @@ fn command_line_simulator_lab_and_explorer_have_no_import_cycle() {
 #[test]
 fn files_of_the_node_have_no_import_cycle_except_with_their_own_children() {
     let mut graph = imports(true);
-    graph.retain(|file, _| file.starts_with("node/"));
+    graph.retain(|file, _| is_of_the_node(file));
     for (file, imports) in &mut graph {
-        let is_below = |a: &str, b: &str| Path::new(a).starts_with(b);
-        imports.retain(|other| !is_below(file, other) && !is_below(other, file));
+        imports.retain(|other| !is_in(file, other) && !is_in(other, file));
     }
     // This import goes through two re-exports and a group.
-    assert!(graph["node/network/diagnosis/reporter"].contains("node/network/sync/progress"));
+    assert!(graph["network/diagnosis/reporter"].contains("network/sync/progress"));
     assert_eq!(cycles(graph.clone()), BTreeMap::new());
-    let context = graph.get_mut("node/network/context").unwrap();
-    context.insert("node/network/diagnosis/reporter".into());
-    assert!(cycles(graph).contains_key("node/network/context"));
+    let context = graph.get_mut("network/context").unwrap();
+    context.insert("network/diagnosis/reporter".into());
+    assert!(cycles(graph).contains_key("network/context"));
 }
 
 /// The directories of `network`, lowest first.
-const NETWORK: [&str; 9] = [
+const NETWORK: [&str; 10] = [
+    "wire",
     "sync",
     "discovery",
     "transport",
@@ -368,7 +379,7 @@ const NETWORK: [&str; 9] = [
 #[test]
 fn network_directories_import_only_lower_ones() {
     let rank = |file: &str| {
-        let directory = file.strip_prefix("node/network/")?.split('/').next()?;
+        let directory = file.strip_prefix("network/")?.split('/').next()?;
         let is_driver = file.contains("/driver") || ["diagnosis", "service"].contains(&directory);
         let position = NETWORK.iter().position(|it| *it == directory);
         let is_file = root().join(format!("src/{file}.rs")).is_file() && file.ends_with(directory);
@@ -386,7 +397,7 @@ fn network_directories_import_only_lower_ones() {
         for (import, limit) in others.filter_map(|it| Some((it, rank(&file)?))) {
             assert!(rank(import) <= Some(limit), "{file} imports {import}");
             assert!(
-                limit.0 || import != "node/network/context",
+                limit.0 || import != "network/context",
                 "{file} is no driver"
             );
         }
@@ -429,14 +440,12 @@ fn simulator_uses_no_clock_no_thread_no_hash_map_and_no_system_mathematics() {
 fn external_crates_stay_in_their_module() {
     let mut wrong = Vec::new();
     for path in sources(&root().join("src")) {
-        let module = layer_of(&module_of(&path));
+        let module = module_of(&path);
         let code = product_code(&path);
         for (krate, home) in CONFINED {
             let used =
                 names(&code, &format!("{krate}::")) || code.contains(&format!("use {krate}"));
-            let is_home = home
-                .split(' ')
-                .any(|it| it == module || it == module_of(&path));
+            let is_home = home.split(' ').any(|home| is_in(&module, home));
             if used && !is_home {
                 wrong.push(format!(
                     "{} names {krate}, which belongs to {home}",
@@ -487,12 +496,12 @@ fn unsafe_code_is_only_in_simd_kernels_and_has_safety_notes() {
 fn network_state_machines_use_no_clock_and_no_libp2p() {
     let src = root().join("src");
     let pure = [
-        "node/network/sync",
-        "node/network/relay/compact",
-        "node/network/relay/mempool_sync.rs",
-        "node/network/req_resp/budget",
-        "node/network/relay/gossip/outbox.rs",
-        "node/network/relay/gossip/recent.rs",
+        "network/sync",
+        "network/relay/compact",
+        "network/relay/mempool_sync.rs",
+        "network/req_resp/budget",
+        "network/relay/gossip/outbox.rs",
+        "network/relay/gossip/recent.rs",
         "core/util/token_bucket.rs",
     ];
     for path in pure {

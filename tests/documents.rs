@@ -243,7 +243,7 @@ fn scenario_index_matches_the_doc_comments_of_tests() {
 /// Set `QUARRY_WRITE_RPC=1` to regenerate `docs/rpc.md`.
 #[test]
 fn rpc_reference_is_up_to_date() {
-    let made = quarry_node::rpc::reference();
+    let made = quarry_rpc::reference();
     if std::env::var_os("QUARRY_WRITE_RPC").is_some() {
         fs::write(root().join("docs/rpc.md"), &made).expect("docs is writable");
     }
@@ -274,7 +274,7 @@ fn links_in_the_manual_have_targets() {
 /// Every RPC method describes its result in the notation that OpenRPC schemas are generated from.
 #[test]
 fn every_rpc_method_has_a_result_schema() {
-    let document = quarry_node::rpc::openrpc();
+    let document = quarry_rpc::openrpc();
     let methods = document["methods"].as_array().expect("a list of methods");
     assert!(methods.len() > 30);
     for method in methods {

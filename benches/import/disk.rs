@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use quarry_chain::storage::{Durability, Store};
 use quarry_core::primitives::{BlockHash, ChainId, sha256};
-use quarry_node::storage::{Durability, Store};
 use tempfile::TempDir;
 
 /// Number of blocks, each `LENGTH` bytes long.

@@ -12,7 +12,7 @@ use quarry_core::primitives::{
     Amount, Block, BlockHash, Encode, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction,
     TxIn, TxOut, Txid, sha256,
 };
-use quarry_node::node::write_record;
+use quarry_node::write_record;
 use test_support::block;
 
 /// Part of each file name. Increment it when the generated content changes, to invalidate cached

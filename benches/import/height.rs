@@ -3,9 +3,9 @@
 
 use std::time::Instant;
 
+use quarry_chain::{ChainOptions, open};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, BlockHash, PubkeyHash, Script, TxOut};
-use quarry_node::chain::{ChainOptions, open};
 use tempfile::TempDir;
 use test_support::block;
 
@@ -46,7 +46,7 @@ pub fn measure() {
     writer.join().expect("the chain closes");
 }
 
-fn submit(chain: &quarry_node::chain::ChainHandle, blocks: Vec<Block>) {
+fn submit(chain: &quarry_chain::ChainHandle, blocks: Vec<Block>) {
     for block in blocks {
         chain.submit_block_blocking(block).expect("a valid block");
     }

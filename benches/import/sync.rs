@@ -7,8 +7,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use quarry_chain::storage::Store;
 use quarry_core::consensus::ChainSpec;
-use quarry_node::storage::Store;
 use tempfile::TempDir;
 use test_support::bench::node;
 use test_support::harness::{Process, children_cpu, process_cpu};

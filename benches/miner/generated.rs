@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{CompactTarget, PubkeyHash};
-use quarry_node::miner::LatencyStats;
+use quarry_miner::LatencyStats;
 use tempfile::TempDir;
 
 use crate::milliseconds;

@@ -11,7 +11,7 @@ mod node;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use quarry_node::miner::{
+use quarry_miner::{
     CpuShare, Kernel, LatencyStats, MinerConfig, Niceness, ThreadCount, measure_latency,
 };
 

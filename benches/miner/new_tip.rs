@@ -14,16 +14,16 @@ use std::sync::mpsc::{Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quarry_chain::events::{ChainEvent, Event, EventReader, Published};
+use quarry_chain::system_clock;
 use quarry_core::consensus::{ChainSpec, GenesisPayout};
 use quarry_core::keys::{SecretKey, sign_input};
 use quarry_core::primitives::{
     Amount, BlockHash, CompactTarget, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction,
     TxIn, TxOut,
 };
-use quarry_node::chain::system_clock;
-use quarry_node::events::{ChainEvent, Event, EventReader, Published};
-use quarry_node::mempool::TxSource;
-use quarry_node::miner::{
+use quarry_mempool::TxSource;
+use quarry_miner::{
     CpuShare, LatencyStats, MinerConfig, MinerHandle, Niceness, Payouts, StratumConfig,
     StratumHandle, ThreadCount, generate_block_blocking, serve_stratum, spawn,
 };
@@ -198,7 +198,7 @@ fn signed_tx(key: &SecretKey, from: &Transaction, vout: u32, outputs: &[u64]) ->
 
 /// Starts one mining thread at the minimum CPU share, so that it finds no block and does not
 /// disturb the measurement.
-fn mine(node: &Node) -> (MinerHandle, quarry_node::miner::MinerTask) {
+fn mine(node: &Node) -> (MinerHandle, quarry_miner::MinerTask) {
     let config = MinerConfig {
         threads: ThreadCount::new(1).expect("1 is a valid thread count"),
         kernel: None,

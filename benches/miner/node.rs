@@ -3,17 +3,17 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use quarry_chain::{ChainHandle, ChainOptions, ChainWriter, open, system_clock};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, PubkeyHash};
-use quarry_node::chain::{ChainHandle, ChainOptions, ChainWriter, open, system_clock};
-use quarry_node::mempool::{self, MempoolHandle, Policy};
-use quarry_node::miner::{GenerateOptions, generate_blocking};
+use quarry_mempool::{MempoolHandle, Policy};
+use quarry_miner::{GenerateOptions, generate_blocking};
 
 /// A chain and its mempool, both stopped on drop.
 pub struct Node {
     pub chain: ChainHandle,
     pub mempool: MempoolHandle,
-    ends: Option<(ChainWriter, mempool::MempoolTask)>,
+    ends: Option<(ChainWriter, quarry_mempool::MempoolTask)>,
 }
 
 impl Node {
@@ -21,7 +21,8 @@ impl Node {
         let (chain, writer) =
             open(dir, spec, ChainOptions::default()).expect("the directory is empty and writable");
         let (mempool, task) =
-            mempool::spawn(chain.clone(), Policy::default(), system_clock()).expect("a thread");
+            quarry_mempool::spawn(chain.clone(), Policy::default(), system_clock())
+                .expect("a thread");
         Self {
             chain,
             mempool,

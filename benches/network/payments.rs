@@ -15,7 +15,8 @@ use std::{
 };
 
 use quarry_core::{consensus::ChainSpec, primitives::Transaction};
-use quarry_node::{mempool::TxSource, network::PeerInfo};
+use quarry_mempool::TxSource;
+use quarry_network::PeerInfo;
 use test_support::node::{Node, agree, pay, spec, to_us};
 
 const NODES: usize = 5;

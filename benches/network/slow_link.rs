@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use quarry_node::rpc::Client;
+use quarry_rpc::Client;
 use tempfile::TempDir;
 use test_support::bench::node;
 use test_support::harness;

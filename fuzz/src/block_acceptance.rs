@@ -5,8 +5,8 @@
 //! the harness fixes it up (parent, bits, time, merkle root, nonce), so that the proof-of-work
 //! check does not mask the later checks. It also resolves placeholder outpoints and signs inputs.
 
+use quarry_chain::PreparedBlock;
 use quarry_core::primitives::{Block, Decode, Encode, OutPoint, PubkeyHash, Txid};
-use quarry_node::chain::PreparedBlock;
 
 use crate::model::{Harness, Outcome};
 use crate::node;

@@ -5,7 +5,7 @@ use std::io::BufReader;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, Encode};
-use quarry_node::node::{BlockFileError, BlockFileReader, write_record};
+use quarry_node::{BlockFileError, BlockFileReader, write_record};
 
 use crate::memory::bounded;
 

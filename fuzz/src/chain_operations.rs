@@ -2,9 +2,9 @@
 //! restarts. After each operation the chain engine's state must equal the reference model's.
 
 use arbitrary::Unstructured;
+use quarry_chain::PreparedBlock;
 use quarry_core::keys::sign_input;
 use quarry_core::primitives::{Block, Encode, OutPoint, PubkeyHash, Transaction, Txid};
-use quarry_node::chain::PreparedBlock;
 
 use crate::model::{Harness, Model, Outcome};
 use crate::node::{self, Node};

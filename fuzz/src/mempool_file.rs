@@ -2,7 +2,7 @@
 //! recomputed, so that the code behind the checksum test is reached. The rest is the file.
 
 use quarry_core::primitives::sha256d;
-use quarry_node::mempool::{Saved, read_saved, write_saved};
+use quarry_mempool::{Saved, read_saved, write_saved};
 
 use crate::memory::bounded;
 

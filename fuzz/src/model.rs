@@ -6,9 +6,9 @@ use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 
 use bitcoin::consensus::deserialize;
+use quarry_chain::{BlockAccepted, SubmitError};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode, OutPoint};
-use quarry_node::chain::{BlockAccepted, SubmitError};
 
 use crate::node::{KEYS, NOW, Node, base_blocks, key_hash};
 use crate::rules::{self, Coins, Rejection};

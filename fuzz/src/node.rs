@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use bitcoin::script::Builder;
+use quarry_chain::{ChainHandle, ChainOptions, ChainReader, ChainWriter, open};
 use quarry_core::consensus::{BLOCK_VERSION, ChainSpec};
 use quarry_core::keys::{SecretKey, sign_input};
 use quarry_core::primitives::{
     Amount, Block, BlockHash, BlockHeader, MerkleRoot, OutPoint, PubkeyHash, SEQUENCE_FINAL,
     Script, Transaction, TxIn, TxOut, UncheckedAmount,
 };
-use quarry_node::chain::{ChainHandle, ChainOptions, ChainReader, ChainWriter, open};
 use tempfile::TempDir;
 
 /// The engine's fixed clock: one day after the genesis block. The test blocks are old enough that

@@ -1,6 +1,6 @@
 //! Fuzzes the Stratum request parser. The input is one line.
 
-use quarry_node::miner::check_line;
+use quarry_miner::check_line;
 use serde_json::Value;
 
 use crate::memory::bounded;

@@ -10,7 +10,7 @@ use bitcoin::hashes::{Hash, sha256d};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{CompactTarget, PubkeyHash};
-use quarry_node::miner::{Payouts, SessionHarness, SessionReply};
+use quarry_miner::{Payouts, SessionHarness, SessionReply};
 use serde_json::{Value, json};
 
 use crate::memory::bounded;

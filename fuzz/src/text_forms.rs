@@ -7,7 +7,7 @@ use bitcoin::secp256k1;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::{Address, PublicKey, SecretKey, parse_script_sig};
 use quarry_core::primitives::{Amount, BlockHash, COIN, MAX_MONEY, PubkeyHash, Script, Txid};
-use quarry_node::rpc::{named_params, positional_params};
+use quarry_rpc::{named_params, positional_params};
 
 use crate::memory::bounded;
 use crate::rules;

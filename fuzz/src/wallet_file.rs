@@ -9,8 +9,8 @@ use std::path::Path;
 
 use quarry_core::primitives::ChainId;
 use quarry_core::primitives::sha256d;
-use quarry_node::wallet::Branch;
-use quarry_node::wallet::{KdfParams, Wallet, WalletError};
+use quarry_wallet::Branch;
+use quarry_wallet::{KdfParams, Wallet, WalletError};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -92,7 +92,7 @@ fn open(path: &Path, bytes: &[u8]) {
         std::path::Path::new(""),
         &phrase,
         None,
-        quarry_node::wallet::KdfParams::DEFAULT,
+        quarry_wallet::KdfParams::DEFAULT,
     )
     .expect("a stored recovery phrase is valid");
     for address in &addresses {
@@ -127,7 +127,7 @@ fn open(path: &Path, bytes: &[u8]) {
 }
 
 /// Returns the wallet's addresses for every account in the file.
-fn addresses(wallet: &Wallet, bytes: &[u8]) -> Vec<quarry_node::wallet::OwnedAddress> {
+fn addresses(wallet: &Wallet, bytes: &[u8]) -> Vec<quarry_wallet::OwnedAddress> {
     let file: Value = serde_json::from_slice(bytes).expect("a wallet file is JSON");
     let accounts = file["accounts"]
         .as_array()

@@ -1,18 +1,19 @@
 //! Fuzzes every P2P message decoder. The first input byte selects the message type; the rest is the
 //! message.
 
+use std::sync::Arc;
+
 use quarry_core::primitives::Encode;
 use quarry_core::primitives::{BlockHash, ChainId, ShortId, Work};
-use quarry_node::wire::limits::{
+use quarry_network::wire::limits::{
     MAX_ADDRESSES, MAX_AGENT, MAX_BATCH_TRANSACTIONS, MAX_BLOCK_TRANSACTIONS, MAX_BLOCKS,
     MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK, MAX_HEADERS, MAX_LOCATOR, MAX_MEMPOOL_PAGE_TRANSACTIONS,
 };
-use quarry_node::wire::{
+use quarry_network::wire::{
     BlockGossip, BlockTransactionsRequest, CompactBlock, HeadersRequest, HintedBlock, HintedBlocks,
     MempoolPage, MempoolRequest, PeerAddress, Protocol, Request, Response, Status,
     decode_transaction_batch, encode_transaction_batch,
 };
-use std::sync::Arc;
 
 use crate::memory::bounded;
 

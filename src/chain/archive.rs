@@ -8,6 +8,7 @@ use std::sync::Arc;
 use itertools::Itertools;
 use quarry_core::consensus::{MEDIAN_TIME_SPAN, median_time};
 use quarry_core::primitives::BlockHash;
+use quarry_core::util::limits::small_in_tests;
 use quarry_core::util::progress::ProgressLog;
 
 use crate::storage::{BlockSummary, Durability, ListedHeader, StorageError, Store};
@@ -15,12 +16,12 @@ use crate::storage::{BlockSummary, Durability, ListedHeader, StorageError, Store
 /// Blocks below the tip that are not archived. With fewer, ordinary queries would read the disk;
 /// each costs about 400 bytes of memory, and a read at startup.
 fn recent_blocks() -> u32 {
-    crate::limit(2_048, 3)
+    small_in_tests(2_048, 3)
 }
 
 /// Blocks that are archived at least in one write batch. It holds at most 16 times as many.
 fn min_batch() -> u32 {
-    crate::limit(1_024, 4)
+    small_in_tests(1_024, 4)
 }
 
 /// Reads archived blocks for the block index, whose queries cannot fail. A block that cannot be

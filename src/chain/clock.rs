@@ -28,12 +28,12 @@ impl SettableClock {
     }
 
     /// Returns whether a mock time is set.
-    pub(crate) fn is_mocked(&self) -> bool {
+    pub fn is_mocked(&self) -> bool {
         self.mock_time() != 0
     }
 
     /// Returns the mock time, or 0 for the system clock.
-    pub(crate) fn mock_time(&self) -> u64 {
+    pub fn mock_time(&self) -> u64 {
         self.time.load(Ordering::Relaxed)
     }
 

@@ -4,14 +4,23 @@ use std::cmp::Reverse;
 use std::hash::BuildHasher;
 
 use quarry_core::primitives::{Amount, Coin, CoinHasher, CoinMap, OutPoint, PubkeyHash, UtxoDiff};
+use quarry_core::util::limits::small_in_unit_tests;
 
 /// Number of hash tables. A single table would double the whole cache's memory at a time.
-const SHARDS: usize = if cfg!(test) { 2 } else { 256 };
+fn shard_count() -> usize {
+    small_in_unit_tests(256, 2)
+}
+
 /// Maximum coins per shard: the capacity of a table with 2^13 slots. All shards together then hold
 /// 1.8 million coins in 138 MiB. Small in tests, so that they exercise eviction.
-const SHARD_COINS: usize = if cfg!(test) { 7 } else { (1 << 13) / 8 * 7 };
+fn shard_coins() -> usize {
+    small_in_unit_tests((1 << 13) / 8 * 7, 7)
+}
+
 /// Number of coins that an eviction leaves in a shard.
-const KEPT_COINS: usize = SHARD_COINS * 7 / 8;
+fn kept_coins() -> usize {
+    shard_coins() * 7 / 8
+}
 
 /// A [`Coin`] without padding, which makes a table entry 68 bytes instead of 80.
 #[derive(Clone, Copy)]
@@ -62,7 +71,7 @@ impl CoinCache {
 
     /// Applies a change of the UTXO set.
     pub(super) fn apply(&mut self, diff: &UtxoDiff) {
-        self.shards.resize_with(SHARDS, CoinMap::default);
+        self.shards.resize_with(shard_count(), CoinMap::default);
         for (outpoint, _) in diff.spent() {
             let at = self.shard_of(outpoint);
             self.shards[at].remove(outpoint);
@@ -71,7 +80,7 @@ impl CoinCache {
             let at = self.shard_of(outpoint);
             let shard = &mut self.shards[at];
             // Removals leave tombstones, so a table can be full well below its original capacity.
-            if shard.len() == shard.capacity() && shard.len() >= SHARD_COINS / 2 {
+            if shard.len() == shard.capacity() && shard.len() >= shard_coins() / 2 {
                 make_room(shard);
             }
             match PackedCoin::new(coin) {
@@ -86,7 +95,7 @@ impl CoinCache {
     fn shard_of(&self, outpoint: &OutPoint) -> usize {
         const ONE: u64 = 1 << 16;
         let x = self.hasher.hash_one(outpoint) % ONE;
-        (SHARDS as u64 * x * (x + 2 * ONE) / (3 * ONE * ONE)) as usize
+        (shard_count() as u64 * x * (x + 2 * ONE) / (3 * ONE * ONE)) as usize
     }
 
     /// Empties the cache and frees its memory.
@@ -98,11 +107,11 @@ impl CoinCache {
 /// Rebuilds a full table at the maximum size, without tombstones and without its oldest coins.
 fn make_room(shard: &mut CoinMap<PackedCoin>) {
     let mut coins = Vec::from_iter(shard.drain());
-    if coins.len() > KEPT_COINS {
-        coins.select_nth_unstable_by_key(KEPT_COINS, |(_, coin)| Reverse(coin.height));
-        coins.truncate(KEPT_COINS);
+    if coins.len() > kept_coins() {
+        coins.select_nth_unstable_by_key(kept_coins(), |(_, coin)| Reverse(coin.height));
+        coins.truncate(kept_coins());
     }
-    shard.reserve(SHARD_COINS);
+    shard.reserve(shard_coins());
     shard.extend(coins);
 }
 
@@ -150,7 +159,7 @@ mod tests {
                     }
                 }
                 cache.apply(&diff);
-                prop_assert!(cache.shards.iter().all(|shard| shard.capacity() <= SHARD_COINS));
+                prop_assert!(cache.shards.iter().all(|shard| shard.capacity() <= shard_coins()));
                 for number in 0..=40 {
                     if let Some(found) = cache.get(&outpoint(number)) {
                         prop_assert_eq!(stored.get(&outpoint(number)), Some(&found));
@@ -169,7 +178,7 @@ mod tests {
             cache.apply(&diff);
         }
         assert_eq!(cache.get(&outpoint(1)), None);
-        for number in (0..200).rev().take(KEPT_COINS) {
+        for number in (0..200).rev().take(kept_coins()) {
             let expected = Some(coin(number.into())).filter(|coin| !coin.is_coinbase);
             assert_eq!(cache.get(&outpoint(number)), expected);
         }

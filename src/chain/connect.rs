@@ -11,6 +11,7 @@ use quarry_core::primitives::{
     Block, BlockHash, BlockUndo, Coin, CoinMap, CoinStats, PubkeyHash, Txid, UtxoDiff, coin_map,
     coins_of,
 };
+use quarry_core::util::limits::{small_in_tests, small_in_unit_tests};
 
 use super::block_index::BlockIndex;
 use super::coin_cache::CoinCache;
@@ -21,16 +22,23 @@ use crate::storage::{Batch, BodyState, HeaderRecord, StorageError, Store};
 
 /// Maximum total size of connected blocks with script verification in flight. Above it, connection
 /// waits for the oldest block.
-const UNVERIFIED_BYTES: usize = if cfg!(test) { 1 << 10 } else { 16 << 20 };
+fn unverified_bytes() -> usize {
+    small_in_unit_tests(16 << 20, 1 << 10)
+}
+
 /// Maximum total size of blocks cached for their events. A deeper reorg reads the rest from disk
 /// again, so depth costs time rather than memory. Small in tests, to cover both paths.
-const CACHED_BLOCK_BYTES: usize = if cfg!(test) { 4 << 10 } else { 8 << 20 };
+fn cached_block_bytes() -> usize {
+    small_in_unit_tests(8 << 20, 4 << 10)
+}
+
 /// Size (write batch plus UTXO diff) at which an update is committed and a new one begins: about
 /// thirty full blocks, or thousands of small ones. Peak memory is about four times this. Small in
 /// tests, to cover multi-batch changes.
 fn max_update_bytes() -> usize {
-    crate::limit(64 << 20, if cfg!(test) { 16 << 10 } else { 2 << 20 })
+    small_in_tests(64 << 20, small_in_unit_tests(2 << 20, 16 << 10))
 }
+
 /// Approximate memory used per coin in a UTXO diff.
 const COIN_BYTES: usize = 150;
 
@@ -67,7 +75,7 @@ pub(super) struct FinishedUpdate<'s> {
     pub batch: Batch<'s>,
     pub(crate) diff: UtxoDiff,
     pub stats: CoinStats,
-    /// The disconnected and connected blocks, up to `CACHED_BLOCK_BYTES`.
+    /// The disconnected and connected blocks, up to `cached_block_bytes`.
     pub(crate) cached_blocks: HashMap<BlockHash, CheckedBlock>,
 }
 
@@ -306,7 +314,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
         if let Some(scripts) = effects.scripts {
             self.unverified_bytes += block.encoded_len();
             self.unverified.push_back(Unverified { block, scripts });
-            while self.unverified_bytes > UNVERIFIED_BYTES {
+            while self.unverified_bytes > unverified_bytes() {
                 self.verify_next()?;
             }
         }
@@ -343,7 +351,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
 
     fn cache_block(&mut self, block: &CheckedBlock) {
         self.cached_bytes = self.cached_bytes.saturating_add(block.encoded_len());
-        if self.cached_bytes <= CACHED_BLOCK_BYTES {
+        if self.cached_bytes <= cached_block_bytes() {
             self.cached_blocks.insert(block.hash(), block.clone());
         }
     }

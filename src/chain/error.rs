@@ -59,7 +59,7 @@ impl SubmitError {
 
     /// Whether the block or its ancestry caused the error, rather than the clock, storage or a
     /// shutdown. For a locally mined block, this means that the template cannot be trusted.
-    pub(crate) const fn blames_block(&self) -> bool {
+    pub const fn blames_block(&self) -> bool {
         match self {
             Self::Invalid(_)
             | Self::Mutated(_)

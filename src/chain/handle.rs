@@ -29,10 +29,8 @@ pub(super) enum Command {
     Prefer(BlockHash, Reply<()>),
     Sync(Reply<()>),
     /// Panics the thread, to test failure handling.
-    #[cfg(test)]
     Panic,
     /// Queries whether any committed block is not fsynced yet, for tests.
-    #[cfg(test)]
     HasUnsynced(Reply<bool>),
     Stop,
 }
@@ -141,7 +139,7 @@ impl ChainHandle {
 
     /// Submits a block that a running miner has found, and offers it as the [new
     /// block](Self::new_block). Returns before the fsync, so that the miner can go on.
-    pub(crate) async fn submit_found(
+    pub async fn submit_found(
         &self,
         mut block: PreparedBlock,
     ) -> Result<BlockAccepted, SubmitError> {
@@ -166,7 +164,7 @@ impl ChainHandle {
 
     /// Like [`Self::submit_block_blocking`], for a prepared block. Offers it as the [new
     /// block](Self::new_block).
-    pub(crate) fn submit_prepared_blocking(
+    pub fn submit_prepared_blocking(
         &self,
         mut block: PreparedBlock,
     ) -> Result<BlockAccepted, SubmitError> {
@@ -182,12 +180,12 @@ impl ChainHandle {
     ///
     /// # Panics
     /// Panics if called from an async runtime.
-    pub(crate) fn sync_blocking(&self) -> Result<(), SubmitError> {
+    pub fn sync_blocking(&self) -> Result<(), SubmitError> {
         self.request_blocking(Command::Sync)
     }
 
     /// Queues a block without waiting for its result. If `more` blocks follow, they may share a write.
-    pub(crate) async fn send_prepared(
+    pub async fn send_prepared(
         &self,
         block: PreparedBlock,
         more: bool,
@@ -246,12 +244,12 @@ impl ChainHandle {
 
     /// Watches the latest block that was submitted locally on top of the tip, from before the chain
     /// thread has it. Its inputs are not checked, so it may prove invalid.
-    pub(crate) fn new_block(&self) -> watch::Receiver<Option<Arc<CheckedBlock>>> {
+    pub fn new_block(&self) -> watch::Receiver<Option<Arc<CheckedBlock>>> {
         self.shared.new_block.subscribe()
     }
 
     /// The context for validating a child of a known header, on any branch.
-    pub(crate) fn parent_context(&self, hash: &BlockHash) -> Option<ParentContext> {
+    pub fn parent_context(&self, hash: &BlockHash) -> Option<ParentContext> {
         self.shared.block_index().parent_context(hash)
     }
 
@@ -266,7 +264,7 @@ impl ChainHandle {
     }
 
     /// The node-wide event log.
-    pub(crate) fn events(&self) -> &EventLog {
+    pub fn events(&self) -> &EventLog {
         &self.shared.events
     }
 
@@ -276,7 +274,7 @@ impl ChainHandle {
     }
 
     /// The cache of transactions whose scripts have been verified.
-    pub(crate) fn signature_cache(&self) -> &Arc<SignatureCache> {
+    pub fn signature_cache(&self) -> &Arc<SignatureCache> {
         &self.shared.signatures
     }
 
@@ -287,14 +285,14 @@ impl ChainHandle {
     }
 
     /// Panics the chain thread, to test failure handling.
-    #[cfg(test)]
-    pub(crate) async fn panic_on_its_thread(&self) {
+    #[doc(hidden)]
+    pub async fn panic_on_its_thread(&self) {
         let _ = self.commands.send(Command::Panic).await;
     }
 
     /// Whether any accepted block is not fsynced yet.
-    #[cfg(test)]
-    pub(crate) fn has_unsynced_blocking(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_unsynced_blocking(&self) -> bool {
         self.request_blocking(Command::HasUnsynced)
             .expect("the chain thread is running")
     }
@@ -302,7 +300,7 @@ impl ChainHandle {
     /// Signals that the node is shutting down. Work in progress is completed, except reorgs and
     /// other multi-block tip changes: they could outlast the shutdown, so the next startup
     /// completes them.
-    pub(crate) fn begin_shutdown(&self) {
+    pub fn begin_shutdown(&self) {
         self.shared.is_shutting_down.store(true, Ordering::Relaxed);
     }
 

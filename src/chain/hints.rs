@@ -11,13 +11,13 @@ use quarry_core::primitives::{Block, Transaction};
 
 /// The origin of hints, one per peer. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct HintSource {
+pub struct HintSource {
     has_failed: Arc<AtomicBool>,
 }
 
 impl HintSource {
     /// Whether the source has sent a wrong hint. Its hints are ignored from then on.
-    pub(crate) fn has_failed(&self) -> bool {
+    pub fn has_failed(&self) -> bool {
         self.has_failed.load(Ordering::Relaxed)
     }
 

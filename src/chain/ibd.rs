@@ -20,6 +20,7 @@ use std::thread;
 
 use quarry_core::consensus::CheckedBlock;
 use quarry_core::primitives::{BlockHash, BlockUndo, CoinStats, UtxoDiff};
+use quarry_core::util::limits::small_in_unit_tests;
 
 use super::block_index::BlockIndex;
 use super::connect::{
@@ -43,8 +44,11 @@ const SEGMENT_BYTES: usize = 500_000;
 const SEGMENT_COINS: usize = 7_000;
 /// Upper estimate of the size of a write batch per coin, with its index entries.
 const BATCH_BYTES_PER_COIN: usize = 300;
+
 /// Block count at which a segment is committed. Small in tests, so that they span several segments.
-const SEGMENT_BLOCKS: usize = if cfg!(test) { 3 } else { 500 };
+fn segment_blocks() -> usize {
+    small_in_unit_tests(500, 3)
+}
 
 /// A block in a segment that is not committed yet.
 struct Staged {
@@ -84,7 +88,7 @@ pub(super) type NotStaged = (PreparedBlock, Reply<BlockAccepted>);
 
 impl Segment {
     fn is_full(&self) -> bool {
-        self.blocks.len() >= SEGMENT_BLOCKS
+        self.blocks.len() >= segment_blocks()
             || self.bytes >= SEGMENT_BYTES
             || self.coins >= SEGMENT_COINS
     }

@@ -1,4 +1,5 @@
-//! Chain state: fork choice, block connection and disconnection, and initial block download (IBD).
+//! Owns the chain: fork choice, block connection and disconnection, initial block download (IBD), and
+//! the database with the UTXO set. This is the only crate that uses RocksDB.
 //!
 //! [`open`] spawns the OS thread `chain`, the only writer of the block index and the database,
 //! which runs until [`ChainHandle::stop`]. Other components submit headers and blocks through a
@@ -22,6 +23,13 @@
 //! | `clock` | the time source |
 //! | `verify` | detection of database corruption |
 //! | `reindex` | rebuilding the database from stored blocks |
+//! | [`storage`] | the database, and the smaller ones of the explorer and the wallets |
+//! | [`events`] | the log through which all crates follow the chain, the mempool and the peers |
+
+#![warn(unreachable_pub)]
+
+pub mod events;
+pub mod storage;
 
 mod activation;
 mod archive;
@@ -46,26 +54,28 @@ mod verify;
 mod view;
 mod writer;
 
-#[cfg(test)]
-pub(crate) mod testing;
+#[doc(hidden)]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use block_index::BlockIndex;
-pub(crate) use block_index::{ChainTip, HeaderInfo, TipStatus};
+pub use block_index::{BlockIndex, ChainTip, HeaderInfo, TipStatus};
 pub use clock::{Clock, SettableClock, system_clock};
 pub use engine::BlockAccepted;
 pub use error::{ChainError, SubmitError};
-pub use handle::ChainHandle;
-pub(crate) use handle::PendingBlockResult;
-pub(crate) use hints::HintSource;
+pub use handle::{ChainHandle, PendingBlockResult};
+pub use hints::HintSource;
 pub use prepared::PreparedBlock;
-pub(crate) use proposal::ProposalError;
+pub use proposal::ProposalError;
 pub use reader::ChainReader;
-pub use reindex::{Outcome, ReindexError, reindex};
-pub(crate) use reindex::{Progress, Reindexed};
-pub(crate) use signature_cache::SignatureCache;
-pub use verify::{Audit, inspect};
-pub(crate) use verify::{Revalidation, stored_spec};
+pub use reindex::{Outcome, Progress, ReindexError, Reindexed, reindex};
+pub use signature_cache::SignatureCache;
+pub use verify::{Audit, Revalidation, inspect, stored_spec};
 pub use view::Tip;
 pub use writer::{ChainOptions, ChainWriter, open};
+
+#[cfg(test)]
+#[ctor::ctor(unsafe)]
+fn use_small_limits() {
+    quarry_core::util::limits::enter_unit_tests();
+}

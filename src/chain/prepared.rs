@@ -54,7 +54,7 @@ impl PreparedBlock {
     }
 
     /// Wraps a block that this node has just mined.
-    pub(crate) fn mined(block: Block) -> Self {
+    pub fn mined(block: Block) -> Self {
         Self {
             is_mined: true,
             ..Self::received(Arc::new(block))
@@ -67,7 +67,7 @@ impl PreparedBlock {
     /// This node must have computed each txid from that very transaction. The merkle root proves
     /// only that the header commits to the txids.
     #[must_use]
-    pub(crate) fn with_txids(self, txids: Vec<Txid>) -> Self {
+    pub fn with_txids(self, txids: Vec<Txid>) -> Self {
         assert_eq!(txids.len(), self.block.transactions.len());
         Self {
             txids: Some(txids),
@@ -89,7 +89,7 @@ impl PreparedBlock {
     /// Allows the chain to skip the fsync for this block. Use it when another block follows
     /// immediately: the last block's fsync covers the earlier ones.
     #[must_use]
-    pub(crate) fn defer_sync(self) -> Self {
+    pub fn defer_sync(self) -> Self {
         Self {
             fsync: Fsync::Deferred,
             ..self
@@ -114,7 +114,7 @@ impl PreparedBlock {
     /// Attaches the concatenated verification hints that `source` sent with the block. Empty means
     /// none. Any other length than one hint per non-coinbase input marks `source` as failed.
     #[must_use]
-    pub(crate) fn with_hints(self, hints: &[u8], source: &HintSource) -> Self {
+    pub fn with_hints(self, hints: &[u8], source: &HintSource) -> Self {
         Self {
             hints: OfferedHints::parse(&self.block, hints, source),
             ..self
@@ -147,7 +147,7 @@ impl PreparedBlock {
     }
 
     /// Runs the context-free checks, or returns their cached result.
-    pub(crate) fn check(&mut self, spec: &ChainSpec) -> Result<CheckedBlock, RuleError> {
+    pub fn check(&mut self, spec: &ChainSpec) -> Result<CheckedBlock, RuleError> {
         let checked = self.checked.get_or_insert_with(|| {
             let (block, hash) = (Arc::clone(&self.block), self.hash);
             let hashed = match self.txids.take() {
@@ -161,7 +161,7 @@ impl PreparedBlock {
 
     /// Runs the context-free checks, and returns whether the transactions are the ones to which the
     /// header commits. The block may still violate another rule.
-    pub(crate) fn matches_header(&mut self, spec: &ChainSpec) -> bool {
+    pub fn matches_header(&mut self, spec: &ChainSpec) -> bool {
         !matches!(
             self.check(spec),
             Err(RuleError::MerkleRootMismatch { .. } | RuleError::MerkleTreeMutated)

@@ -19,7 +19,7 @@ use crate::storage::{BodyState, StorageError};
 
 /// The reason why a block proposal was rejected.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ProposalError {
+pub enum ProposalError {
     /// The block is already known and fully validated.
     #[error("the block is already known")]
     Duplicate,
@@ -42,7 +42,7 @@ pub(crate) enum ProposalError {
 
 impl ProposalError {
     /// The BIP22 reject reason, as returned by Bitcoin Core's `getblocktemplate`.
-    pub(crate) const fn reject_reason(&self) -> &'static str {
+    pub const fn reject_reason(&self) -> &'static str {
         match self {
             Self::Duplicate => "duplicate",
             Self::DuplicateInvalid => "duplicate-invalid",
@@ -60,7 +60,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// [`ProposalError`].
-    pub(crate) fn check_proposal(&self, block: Block, now: u64) -> Result<(), ProposalError> {
+    pub fn check_proposal(&self, block: Block, now: u64) -> Result<(), ProposalError> {
         self.shared().check_proposal(block, now)
     }
 }

@@ -16,6 +16,7 @@ use quarry_core::primitives::{
     Block, BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, Decode, HEADER_LEN, OutPoint,
     PubkeyHash, Transaction, Txid,
 };
+use quarry_core::util::limits::small_in_unit_tests;
 
 use super::archive::no_block_at;
 use super::block_index::{BlockIndex, ChainTip, HeaderInfo};
@@ -25,9 +26,12 @@ use crate::storage::{HistoryEntry, StorageError, Store, StoredBlock};
 
 /// Number of consecutive hashes at the start of a block locator, before the step size doubles.
 const LOCATOR_DENSE: u32 = 10;
+
 /// Bytes of old blocks that are read for the headers of one response. Reading small blocks in order
 /// is faster than looking up their headers, but reading large ones is slower.
-const HEADER_SCAN_BYTES: usize = if cfg!(test) { 1 << 10 } else { 2 << 20 };
+fn header_scan_bytes() -> usize {
+    small_in_unit_tests(2 << 20, 1 << 10)
+}
 
 /// A confirmed transaction and its location in the active chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +65,7 @@ impl ChainReader {
 
     /// Returns a reader whose active chain, coins, address histories, transactions and undo data stay
     /// at the current tip. Hold it for one query, because the database keeps that state meanwhile.
-    pub(crate) fn view(&self) -> Self {
+    pub fn view(&self) -> Self {
         Self {
             view: Some(self.view.clone().unwrap_or_else(|| self.shared.view())),
             shared: Arc::clone(&self.shared),
@@ -103,14 +107,14 @@ impl ChainReader {
 
     /// Number of tip updates since startup. If it is equal before and after a series of queries,
     /// they all saw the same chain.
-    #[cfg(test)]
-    pub(crate) fn tip_change_count(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn tip_change_count(&self) -> u64 {
         self.shared.block_index().change_counts().0
     }
 
     /// Number of tip updates since startup that disconnected blocks. If it is equal before and
     /// after a series of queries, the chain only grew in between.
-    pub(crate) fn rollback_count(&self) -> u64 {
+    pub fn rollback_count(&self) -> u64 {
         self.shared.block_index().change_counts().1
     }
 
@@ -123,12 +127,12 @@ impl ChainReader {
 
     /// How often `invalidateblock` and `reconsiderblock` have run since startup. They publish no
     /// event unless the tip changes.
-    pub(crate) fn manual_validity_changes(&self) -> u64 {
+    pub fn manual_validity_changes(&self) -> u64 {
         self.shared.manual_validity_changes.load(Ordering::Acquire)
     }
 
     /// A number that grows whenever a side branch gains a stored block.
-    pub(crate) fn side_changes(&self) -> u64 {
+    pub fn side_changes(&self) -> u64 {
         self.rollback_count() + self.shared.side_commits.load(Ordering::Acquire)
     }
 
@@ -149,7 +153,7 @@ impl ChainReader {
     }
 
     /// Iterates over the heights and hashes of the headers outside the active chain, lowest first.
-    pub(crate) fn side_headers(
+    pub fn side_headers(
         &self,
         heights: Range<u32>,
     ) -> Result<impl Iterator<Item = Result<(u32, BlockHash), StorageError>>, StorageError> {
@@ -172,7 +176,7 @@ impl ChainReader {
     }
 
     /// Returns up to `count` headers that end at the tip, oldest first, without the genesis block.
-    pub(crate) fn recent_headers(&self, count: usize) -> Vec<BlockHeader> {
+    pub fn recent_headers(&self, count: usize) -> Vec<BlockHeader> {
         let parent = |info: &HeaderInfo| self.header_info(&info.header.prev_block);
         let chain = std::iter::successors(self.header_info(&self.tip().hash), parent);
         let chain = chain.take_while(|info| info.height > 0).take(count);
@@ -188,10 +192,7 @@ impl ChainReader {
 
     /// Reads the height, hash and timestamp of the active chain's blocks at `heights`, which must
     /// ascend. For many blocks, this is much faster than a lookup by hash for each.
-    pub(crate) fn block_times(
-        &self,
-        heights: &[u32],
-    ) -> Result<Vec<(u32, BlockHash, u32)>, StorageError> {
+    pub fn block_times(&self, heights: &[u32]) -> Result<Vec<(u32, BlockHash, u32)>, StorageError> {
         /// Stepping over more headers than this costs more than a new seek.
         const MAX_GAP: u32 = 32;
         let (mut blocks, tip) = (Vec::new(), self.tip().height);
@@ -217,12 +218,12 @@ impl ChainReader {
     }
 
     /// The ancestor of a known header at `height`, or `None` if `height` is above the header.
-    pub(crate) fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
+    pub fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
         self.shared.block_index().ancestor(hash, height)
     }
 
     /// Median time past of the active chain's block at `height`, or 0 above the tip.
-    pub(crate) fn median_time_at(&self, height: u32) -> u32 {
+    pub fn median_time_at(&self, height: u32) -> u32 {
         let block_index = self.shared.block_index();
         self.active_at(&block_index, height)
             .map_or(0, |hash| block_index.median_time_past(&hash))
@@ -230,7 +231,7 @@ impl ChainReader {
 
     /// Cumulative transaction count of the active chain up to and including `height`, or 0 above
     /// the tip.
-    pub(crate) fn transactions_up_to(&self, height: u32) -> u64 {
+    pub fn transactions_up_to(&self, height: u32) -> u64 {
         let block_index = self.shared.block_index();
         self.active_at(&block_index, height)
             .map_or(0, |hash| block_index.transactions_up_to(&hash))
@@ -246,18 +247,18 @@ impl ChainReader {
     }
 
     /// All chain tips, highest first (`getchaintips`).
-    pub(crate) fn tips(&self) -> Vec<ChainTip> {
+    pub fn tips(&self) -> Vec<ChainTip> {
         self.tips_from(0)
     }
 
     /// Like [`Self::tips`], but skips side branches that end below height `lowest` at no cost.
-    pub(crate) fn tips_from(&self, lowest: u32) -> Vec<ChainTip> {
+    pub fn tips_from(&self, lowest: u32) -> Vec<ChainTip> {
         self.shared.block_index().tips(lowest)
     }
 
     /// A block locator for the active chain: hashes from the tip back to the genesis block,
     /// consecutive at first and then in doubling steps. A peer uses it to find the fork point.
-    pub(crate) fn locator(&self) -> Vec<BlockHash> {
+    pub fn locator(&self) -> Vec<BlockHash> {
         let block_index = self.shared.block_index();
         let mut locator = Vec::new();
         let mut height = block_index.tip().1.height;
@@ -294,7 +295,7 @@ impl ChainReader {
             .map_while(|block| {
                 bytes += block.body.len();
                 let header = BlockHeader::from_bytes(block.body.get(..HEADER_LEN)?).ok()?;
-                (bytes <= HEADER_SCAN_BYTES).then_some((block.hash, header))
+                (bytes <= header_scan_bytes()).then_some((block.hash, header))
             })
             .fuse();
         for height in (start..).take(max) {
@@ -316,7 +317,7 @@ impl ChainReader {
 
     /// Iterates over the archived blocks of the active chain, from the height of `first`. They are
     /// all valid. It ends at a block that cannot be read, whose lookup then reports the cause.
-    pub(crate) fn old_blocks_from(&self, first: &BlockHash) -> impl Iterator<Item = StoredBlock> {
+    pub fn old_blocks_from(&self, first: &BlockHash) -> impl Iterator<Item = StoredBlock> {
         let block_index = self.shared.block_index();
         let start = block_index.get(first).map_or(u32::MAX, |it| it.height);
         self.old_blocks(start..block_index.base())
@@ -328,7 +329,7 @@ impl ChainReader {
     }
 
     /// Iterates over the blocks of the active chain at `heights`, which must ascend and exist.
-    pub(crate) fn blocks_at(
+    pub fn blocks_at(
         &self,
         heights: &[u32],
     ) -> impl Iterator<Item = Result<(BlockHash, u32, Block), StorageError>> {
@@ -371,11 +372,7 @@ impl ChainReader {
     }
 
     /// Up to `max` blocks with missing bodies on the chain that ends at `hash`, lowest first.
-    pub(crate) fn missing_blocks_towards(
-        &self,
-        hash: &BlockHash,
-        max: usize,
-    ) -> Vec<(u32, BlockHash)> {
+    pub fn missing_blocks_towards(&self, hash: &BlockHash, max: usize) -> Vec<(u32, BlockHash)> {
         self.shared.block_index().missing_bodies_towards(hash, max)
     }
 
@@ -388,16 +385,12 @@ impl ChainReader {
     }
 
     /// Like [`Self::block`]. Blocks are stored by height, so a scan with this reads sequentially.
-    pub(crate) fn block_at(
-        &self,
-        hash: &BlockHash,
-        height: u32,
-    ) -> Result<Option<Block>, StorageError> {
+    pub fn block_at(&self, hash: &BlockHash, height: u32) -> Result<Option<Block>, StorageError> {
         self.store().body_at(hash, height)
     }
 
     /// Returns up to `count` hashes of known headers that are displayed with `tail` at the end.
-    pub(crate) fn hashes_ending_in(
+    pub fn hashes_ending_in(
         &self,
         tail: &[u8],
         count: usize,
@@ -414,7 +407,7 @@ impl ChainReader {
     }
 
     /// Reads the concatenated verification hints of a block. `None` if it was stored without hints.
-    pub(crate) fn hints(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
+    pub fn hints(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
         self.store().hints(hash)
     }
 
@@ -457,7 +450,7 @@ impl ChainReader {
     }
 
     /// Reads the confirmed transactions of an address from height `from` on, in constant memory.
-    pub(crate) fn each_history_since(
+    pub fn each_history_since(
         &self,
         hash: &PubkeyHash,
         from: u32,
@@ -466,12 +459,12 @@ impl ChainReader {
     }
 
     /// Returns a fast predicate that is false only for addresses that have no history now.
-    pub(crate) fn history_filter(&self) -> impl FnMut(&PubkeyHash) -> bool {
+    pub fn history_filter(&self) -> impl FnMut(&PubkeyHash) -> bool {
         self.chainstate().history_filter()
     }
 
     /// Like [`Self::address_coins`], in constant memory.
-    pub(crate) fn each_address_coin(
+    pub fn each_address_coin(
         &self,
         hash: &PubkeyHash,
     ) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
@@ -482,7 +475,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub(crate) fn has_history(&self, hash: &PubkeyHash) -> Result<bool, StorageError> {
+    pub fn has_history(&self, hash: &PubkeyHash) -> Result<bool, StorageError> {
         Ok(!self.chainstate().history_since(hash, 0, 1)?.is_empty())
     }
 
@@ -491,7 +484,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub(crate) fn history_before(
+    pub fn history_before(
         &self,
         hash: &PubkeyHash,
         before: Option<(u32, u32)>,
@@ -505,7 +498,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub(crate) fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
+    pub fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
         self.chainstate().history_len(hash)
     }
 
@@ -514,7 +507,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub(crate) fn address_sum(&self, hash: &PubkeyHash) -> Result<(usize, u128), StorageError> {
+    pub fn address_sum(&self, hash: &PubkeyHash) -> Result<(usize, u128), StorageError> {
         let mut coins = self.chainstate().each_address_coin(hash);
         coins.try_fold((0, 0), |(count, sum), coin| {
             let (_, coin) = coin?;
@@ -552,7 +545,7 @@ impl ChainReader {
     ///
     /// The spender is in the history of the output's address, which is searched from both ends. An
     /// unspent or unknown output costs no block read.
-    pub(crate) fn spender(&self, outpoint: &OutPoint) -> Result<Option<TxLocation>, StorageError> {
+    pub fn spender(&self, outpoint: &OutPoint) -> Result<Option<TxLocation>, StorageError> {
         if self.coins(&[*outpoint])?.iter().any(Option::is_some) {
             return Ok(None);
         }
@@ -596,7 +589,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
-    pub(crate) fn all_coins(&self) -> Result<(CoinStats, AllCoins<'_>), StorageError> {
+    pub fn all_coins(&self) -> Result<(CoinStats, AllCoins<'_>), StorageError> {
         let snapshot = self.chainstate().snapshot();
         let stats = snapshot.coin_stats()?.unwrap_or(CoinStats::EMPTY);
         Ok((stats, Box::new(self.store().coins_of(snapshot))))
@@ -604,7 +597,7 @@ impl ChainReader {
 
     /// Writes a consistent copy of the database to `dir`, which must not exist. Returns the
     /// statistics of the copy, which name its tip.
-    pub(crate) fn checkpoint(&self, dir: &Path) -> Result<CoinStats, StorageError> {
+    pub fn checkpoint(&self, dir: &Path) -> Result<CoinStats, StorageError> {
         self.store().checkpoint(dir)?;
         Ok(Store::open_read_only(dir)?
             .coin_stats()?
@@ -612,7 +605,7 @@ impl ChainReader {
     }
 
     /// Bytes used by RocksDB's memtables and block cache. Does not touch the disk.
-    pub(crate) fn database_memory(&self) -> u64 {
+    pub fn database_memory(&self) -> u64 {
         self.store().memory()
     }
 

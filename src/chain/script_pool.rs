@@ -401,7 +401,7 @@ mod tests {
     use quarry_core::primitives::{Amount, Coin, Encode, OutPoint, Transaction, Txid};
 
     use super::*;
-    use crate::chain::testing::{TestChain, key_hash, pay};
+    use crate::testing::{TestChain, key_hash, pay};
 
     /// A transaction that spends `inputs` coins of key 1.
     fn spend(inputs: usize) -> Transaction {

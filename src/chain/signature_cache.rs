@@ -10,20 +10,25 @@ use quarry_core::consensus::{
 use quarry_core::keys::Hint;
 use quarry_core::primitives::{CoinHasher, Txid};
 use quarry_core::util::caches;
+use quarry_core::util::limits::small_in_unit_tests;
 
 /// Approximate memory used by an entry besides its hints.
 const ENTRY_BYTES: usize = 80;
+
 /// Size at which a generation is full: about 200,000 small transactions. Two generations suffice
 /// for a 300 MB mempool. An evicted transaction is verified again. Small in tests, so that they
 /// exercise eviction.
-const GENERATION_BYTES: usize = if cfg!(test) { 1 << 10 } else { 24 << 20 };
+fn generation_bytes() -> usize {
+    small_in_unit_tests(24 << 20, 1 << 10)
+}
+
 /// The same with [small caches](caches).
 const SMALL_GENERATION_BYTES: usize = 128 << 10;
 
 /// The txids of transactions with verified scripts. A txid commits to the input scripts and the
 /// spent outputs, so it suffices as the key.
 #[derive(Debug, Default)]
-pub(crate) struct SignatureCache {
+pub struct SignatureCache {
     verified: Mutex<Generations>,
 }
 
@@ -42,7 +47,7 @@ impl Generations {
     }
 
     fn insert(&mut self, txid: Txid, hints: &[Hint]) {
-        if self.young_bytes >= caches::size(GENERATION_BYTES, SMALL_GENERATION_BYTES) {
+        if self.young_bytes >= caches::size(generation_bytes(), SMALL_GENERATION_BYTES) {
             self.old = std::mem::take(&mut self.young);
             self.young_bytes = 0;
         }
@@ -55,13 +60,13 @@ impl Generations {
 
 impl SignatureCache {
     /// Whether the scripts of this transaction were verified.
-    pub(crate) fn contains(&self, txid: &Txid) -> bool {
+    pub fn contains(&self, txid: &Txid) -> bool {
         self.lock().get(txid).is_some()
     }
 
     /// Verifies the scripts of those transactions that are not cached, all in one batch on this
     /// thread, and caches the valid ones. Returns a result for each transaction.
-    pub(crate) fn verify_all(
+    pub fn verify_all(
         &self,
         transactions: Vec<(Txid, ScriptChecks<'_>)>,
     ) -> Vec<Result<(), RuleError>> {
@@ -111,7 +116,7 @@ mod tests {
         for inputs in [0, 1, 10] {
             let cache = SignatureCache::default();
             let hints = |number| vec![Hint::from_bytes(txid(number).to_bytes()); inputs];
-            let generation = GENERATION_BYTES.div_ceil(ENTRY_BYTES + inputs * Hint::LEN);
+            let generation = generation_bytes().div_ceil(ENTRY_BYTES + inputs * Hint::LEN);
             for number in 0..10 * generation {
                 cache.insert(txid(number), &hints(number));
                 for recent in number.saturating_sub(generation - 1)..=number {

@@ -1,4 +1,4 @@
-//! Test support for all modules: a chain with trivial proof of work in a temporary directory, and
+//! Test support for all crates: a chain with trivial proof of work in a temporary directory, and
 //! block builders.
 
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use super::{
 const START: u64 = 1_296_688_602 + 86_400;
 
 /// A running chain. Dropping it stops its thread and deletes its directory.
-pub(crate) struct TestChain {
+pub struct TestChain {
     running: Option<(ChainHandle, ChainWriter)>,
     pub clock: Arc<AtomicU64>,
     pub dir: TempDir,
@@ -30,7 +30,8 @@ pub(crate) struct TestChain {
 
 impl TestChain {
     /// Regtest with a coinbase maturity of 1.
-    pub(crate) fn new() -> Self {
+    #[allow(clippy::new_without_default, reason = "it starts threads")]
+    pub fn new() -> Self {
         Self::with_spec(ChainSpec {
             name: "unit".into(),
             coinbase_maturity: 1,
@@ -38,7 +39,7 @@ impl TestChain {
         })
     }
 
-    pub(crate) fn with_spec(spec: ChainSpec) -> Self {
+    pub fn with_spec(spec: ChainSpec) -> Self {
         let dir = TempDir::new().unwrap();
         let clock = Arc::new(AtomicU64::new(START));
         let mut chain = Self {
@@ -69,7 +70,7 @@ impl TestChain {
     }
 
     /// Returns the storage error that terminated the chain thread.
-    pub(crate) fn failure(mut self) -> String {
+    pub fn failure(mut self) -> String {
         let (handle, writer) = self.running.take().unwrap();
         handle.stop_blocking();
         drop(handle);
@@ -77,38 +78,38 @@ impl TestChain {
     }
 
     /// Restarts the chain with fsync enabled, as in production.
-    pub(crate) fn syncing(mut self) -> Self {
+    pub fn syncing(mut self) -> Self {
         self.sync_writes = true;
         self.restart();
         self
     }
 
     /// Stops and reopens the chain. All clones of the old handle must have been dropped.
-    pub(crate) fn restart(&mut self) {
+    pub fn restart(&mut self) {
         self.stop();
         self.start();
     }
 
-    pub(crate) fn handle(&self) -> &ChainHandle {
+    pub fn handle(&self) -> &ChainHandle {
         &self.running.as_ref().unwrap().0
     }
 
     /// The chain's mock clock, for components that must share its time.
-    pub(crate) fn as_clock(&self) -> Clock {
+    pub fn as_clock(&self) -> Clock {
         let clock = Arc::clone(&self.clock);
         Arc::new(move || clock.load(Ordering::Relaxed))
     }
 
-    pub(crate) fn reader(&self) -> &ChainReader {
+    pub fn reader(&self) -> &ChainReader {
         self.handle().reader()
     }
 
-    pub(crate) fn submit(&self, block: &Block) -> Result<BlockAccepted, SubmitError> {
+    pub fn submit(&self, block: &Block) -> Result<BlockAccepted, SubmitError> {
         self.handle().submit_block_blocking(block.clone())
     }
 
     /// Mines `count` empty blocks on the tip.
-    pub(crate) fn extend(&self, count: u32) -> Vec<Block> {
+    pub fn extend(&self, count: u32) -> Vec<Block> {
         (0..count)
             .map(|_| {
                 let block = self.block_on(self.reader().tip().hash, Vec::new(), 0);
@@ -120,17 +121,12 @@ impl TestChain {
 
     /// Builds a block on the known header `parent` that pays the subsidy to [`key`]`(1)`. `salt`
     /// makes otherwise identical blocks differ.
-    pub(crate) fn block_on(
-        &self,
-        parent: BlockHash,
-        transactions: Vec<Transaction>,
-        salt: u32,
-    ) -> Block {
+    pub fn block_on(&self, parent: BlockHash, transactions: Vec<Transaction>, salt: u32) -> Block {
         self.block_with(parent, transactions, salt, |_| {})
     }
 
     /// Like [`Self::block_on`], but applies `change` before computing the merkle root and nonce.
-    pub(crate) fn block_with(
+    pub fn block_with(
         &self,
         parent: BlockHash,
         transactions: Vec<Transaction>,
@@ -203,7 +199,7 @@ fn child_of(
 }
 
 /// Finds a nonce; about two hashes on regtest.
-pub(crate) fn solve(header: &mut BlockHeader) {
+pub fn solve(header: &mut BlockHeader) {
     let target = header.bits.to_target().unwrap();
     while !target.is_met_by(&header.hash()) {
         header.nonce += 1;
@@ -211,17 +207,17 @@ pub(crate) fn solve(header: &mut BlockHeader) {
 }
 
 /// A deterministic secret key: the byte `number` repeated.
-pub(crate) fn key(number: u8) -> SecretKey {
+pub fn key(number: u8) -> SecretKey {
     SecretKey::from_bytes(&[number; 32]).unwrap()
 }
 
 /// The public key hash of [`key`]`(number)`.
-pub(crate) fn key_hash(number: u8) -> PubkeyHash {
+pub fn key_hash(number: u8) -> PubkeyHash {
     key(number).public_key().pubkey_hash()
 }
 
 /// The outpoint of a block's first coinbase output.
-pub(crate) fn coinbase_coin(block: &Block) -> OutPoint {
+pub fn coinbase_coin(block: &Block) -> OutPoint {
     OutPoint {
         txid: block.transactions[0].txid(),
         vout: 0,
@@ -229,7 +225,7 @@ pub(crate) fn coinbase_coin(block: &Block) -> OutPoint {
 }
 
 /// A signed transaction that spends coins of [`key`]`(from)` to `(key number, satoshis)` outputs.
-pub(crate) fn pay(from: u8, coins: &[OutPoint], outputs: &[(u8, u64)]) -> Transaction {
+pub fn pay(from: u8, coins: &[OutPoint], outputs: &[(u8, u64)]) -> Transaction {
     let input = |coin: &OutPoint| TxIn {
         previous_output: *coin,
         script_sig: Script::default(),

@@ -174,9 +174,7 @@ fn process_commands(
             Command::Reconsider(hash, reply) => respond(reply, engine.reconsider(&hash)),
             Command::Prefer(hash, reply) => respond(reply, engine.prefer(&hash)),
             Command::Sync(reply) => respond(reply, engine.sync().map_err(SubmitError::from)),
-            #[cfg(test)]
             Command::Panic => panic!("boo in the chain"),
-            #[cfg(test)]
             Command::HasUnsynced(reply) => respond(reply, Ok(engine.has_unsynced())),
             Command::Stop => return Ok(()),
         }?;

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use itertools::Itertools;
 use quarry_core::primitives::{Block, BlockHash, Decode};
-use quarry_node::node::{NetworkDir, Occupant, OfflineChain, OfflineWallets, OpenError};
-use quarry_node::rpc::results::GetBlockchainInfo;
-use quarry_node::rpc::{Client, ClientError};
+use quarry_node::{NetworkDir, Occupant, OfflineChain, OfflineWallets, OpenError};
+use quarry_rpc::results::GetBlockchainInfo;
+use quarry_rpc::{Client, ClientError};
 use serde_json::json;
 
 use super::context::Context;

@@ -10,10 +10,8 @@ use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::{input, progress};
 use quarry_lab::Lab;
-use quarry_node::node::{
-    self, ChainChoiceError, DataDir, Ephemeral, NetworkDir, NodeSettings, shell_word,
-};
-use quarry_node::wallet::{meant_name, wallet_file};
+use quarry_node::{ChainChoiceError, DataDir, Ephemeral, NetworkDir, NodeSettings, shell_word};
+use quarry_wallet::{meant_name, wallet_file};
 use tracing_subscriber::fmt::writer::{BoxMakeWriter, MakeWriterExt, OptionalWriter};
 
 use super::args::{GlobalArgs, UpArgs, check_utf8};
@@ -123,7 +121,7 @@ impl Context {
         let to_caller = move || OptionalWriter::from(caller.upgrade());
         let to_caller = to_caller.with_filter(|event| event.target() == progress::TARGET);
         let writer = BoxMakeWriter::new(Arc::new(LogWriter(print)).and(to_caller));
-        node::init_telemetry(level, format, colours, writer).or_bad("--log-level")
+        quarry_node::init_telemetry(level, format, colours, writer).or_bad("--log-level")
     }
 
     /// Returns the selected network's subdirectory of the data directory.

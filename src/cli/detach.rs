@@ -26,7 +26,7 @@ use quarry_core::os::descriptors::Inherited;
 use quarry_core::os::signals::stop_signals;
 use quarry_core::util::input::escape_controls;
 use quarry_lab::Lab;
-use quarry_node::node::shell_word;
+use quarry_node::shell_word;
 use rustix::process::{Pid, Signal, kill_process, setsid};
 use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 use signal_hook::flag::register_usize;

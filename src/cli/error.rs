@@ -4,7 +4,7 @@ use std::error::Error;
 use std::fmt::{self, Display};
 use std::io;
 
-use quarry_node::node::is_database_failure;
+use quarry_node::is_database_failure;
 
 /// Exit code for invalid arguments.
 pub(crate) const USAGE: u8 = 2;
@@ -134,12 +134,12 @@ impl From<io::Error> for CliError {
 
 #[cfg(test)]
 mod tests {
-    use quarry_node::chain::{ChainError, ReindexError, SubmitError};
-    use quarry_node::mempool::MempoolError;
-    use quarry_node::miner::GenerateError;
-    use quarry_node::node::{OpenError, RebuildError, RevalidateError, StartError};
-    use quarry_node::rpc::{ClientError, RpcError, code};
-    use quarry_node::storage::StorageError;
+    use quarry_chain::storage::StorageError;
+    use quarry_chain::{ChainError, ReindexError, SubmitError};
+    use quarry_mempool::MempoolError;
+    use quarry_miner::GenerateError;
+    use quarry_node::{OpenError, RebuildError, RevalidateError, StartError};
+    use quarry_rpc::{ClientError, RpcError, code};
 
     use super::*;
 

@@ -7,7 +7,6 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use quarry_core::os::pod::is_replica;
-use quarry_node::node;
 use tokio::runtime::Builder;
 use tokio_util::sync::CancellationToken;
 
@@ -53,7 +52,7 @@ pub(crate) fn run_with_workers<W: Future<Output = CliResult>>(
         .or_fail_to("start the async runtime")?;
     let stop = CancellationToken::new();
     let result = runtime.block_on(async {
-        node::stop_on_signals(stop.clone()).or_fail_to("install signal handlers")?;
+        quarry_node::stop_on_signals(stop.clone()).or_fail_to("install signal handlers")?;
         work(stop).await
     });
     // A blocking DNS lookup for a peer may still be in progress; do not wait for it.

@@ -2,8 +2,8 @@
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::pod::is_replica;
-use quarry_node::miner::GuestMining;
-use quarry_node::node::{MiningRequest, NodeSettings};
+use quarry_miner::GuestMining;
+use quarry_node::{MiningRequest, NodeSettings};
 
 use super::context::Context;
 use super::error::{CliResult, Context as _};

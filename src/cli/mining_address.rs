@@ -5,7 +5,7 @@ use std::env;
 use quarry_core::keys::{Address, AddressError};
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::input;
-use quarry_node::rpc::Client;
+use quarry_rpc::Client;
 
 use super::context::Context;
 use super::error::{CliResult, Context as _};

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_lab::{Lab, NODES};
-use quarry_node::node::{DataDir, NetworkDir, Occupant, shell_word};
+use quarry_node::{DataDir, NetworkDir, Occupant, shell_word};
 
 use super::context::{Context, quarry_command};
 use super::error::{CliError, CliResult};

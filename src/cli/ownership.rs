@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 
-use quarry_node::node::{DataDir, other_owner, shell_word};
+use quarry_node::{DataDir, other_owner, shell_word};
 
 use super::error::{CliError, CliResult};
 

@@ -5,8 +5,8 @@ use std::io::{self, IsTerminal};
 use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::input;
-use quarry_node::rpc::Client;
-use quarry_node::wallet::{Branch, Wallet, WalletError};
+use quarry_rpc::Client;
+use quarry_wallet::{Branch, Wallet, WalletError};
 use serde_json::json;
 
 use super::context::Context;

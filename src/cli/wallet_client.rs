@@ -5,11 +5,11 @@ use std::path::Path;
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{BlockHash, PubkeyHash, Txid};
-use quarry_node::network::has_had_peers;
-use quarry_node::node::{OfflineWallets, shell_word};
-use quarry_node::rpc::results::{GetBlockchainInfo, GetWalletBalance};
-use quarry_node::rpc::{Client, ClientError, RpcError, code};
-use quarry_node::wallet::FeeRate;
+use quarry_network::has_had_peers;
+use quarry_node::{OfflineWallets, shell_word};
+use quarry_rpc::results::{GetBlockchainInfo, GetWalletBalance};
+use quarry_rpc::{Client, ClientError, RpcError, code};
+use quarry_wallet::FeeRate;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

@@ -10,8 +10,7 @@ use axum::http::header::{
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 
-use crate::explorer::error::RequestError;
-use crate::http;
+use crate::error::RequestError;
 
 /// A web origin whose pages may use the API.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,7 +110,7 @@ impl FromStr for BroadcastPolicy {
 impl BroadcastPolicy {
     /// Fails with 403 unless the sender of `request` may broadcast.
     pub(super) fn check(self, request: &Request) -> Result<(), RequestError> {
-        let is_local = http::is_local(request);
+        let is_local = quarry_http::is_local(request);
         let message = match self {
             Self::None => "Broadcasting is disabled by --esplora-broadcast none.",
             Self::Loopback if !is_local => {

@@ -4,11 +4,10 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use quarry_chain::events::{ChainEvent, Event, EventReader};
 use quarry_core::primitives::{BlockHash, unix_now};
 use quarry_core::util::sync::lock;
 use tokio_util::sync::CancellationToken;
-
-use crate::events::{ChainEvent, Event, EventReader};
 
 /// Number of recent reorgs kept for the home page.
 const MAX_REORGS: usize = 10;

@@ -5,10 +5,9 @@ use std::fmt::Display;
 use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use quarry_chain::storage::StorageError;
 use quarry_core::util::log;
-
-use crate::miner::RegtestError;
-use crate::storage::StorageError;
+use quarry_miner::RegtestError;
 
 /// An HTTP error status and a message for the client. The response is plain text, and carries the
 /// error as an extension so that pages can render it as HTML.

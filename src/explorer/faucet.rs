@@ -7,13 +7,12 @@ use axum::extract::Request;
 use axum::http::StatusCode;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::input;
+use quarry_miner::Dating;
 
 use super::error::RequestError;
 use super::site::Site;
 use super::wallet_faucet::{Client, Faucet};
 use super::{access, regtest};
-use crate::http;
-use crate::miner::Dating;
 
 /// A payment, and on regtest the block that confirms it.
 pub(super) struct Paid {
@@ -42,7 +41,7 @@ pub(super) fn admit(site: &Site, request: &Request) -> Result<Client, RequestErr
             return Err(RequestError::new(StatusCode::FORBIDDEN, message));
         }
     }
-    Ok(Client(http::client_ip(request)))
+    Ok(Client(quarry_http::client_ip(request)))
 }
 
 pub(super) async fn pay(

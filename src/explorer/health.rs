@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
-
-use crate::http;
-use crate::network::Diagnosis;
+use quarry_network::Diagnosis;
 
 use super::site::Site;
 
@@ -15,7 +13,7 @@ pub(super) async fn healthy() -> &'static str {
 }
 
 pub(super) async fn ready(State(site): State<Arc<Site>>, request: Request) -> (StatusCode, String) {
-    match why_not_ready(&site, http::is_local(&request)) {
+    match why_not_ready(&site, quarry_http::is_local(&request)) {
         None => (StatusCode::OK, "ready\n".to_owned()),
         Some(reason) => (
             StatusCode::SERVICE_UNAVAILABLE,

@@ -1,4 +1,4 @@
-//! The block explorer: web pages, the Esplora API, metrics, health checks and an event stream,
+//! Owns the block explorer: web pages, the Esplora API, metrics, health checks and an event stream,
 //! served on a dedicated port.
 //!
 //! `application` returns the routes, which a node serves. Only
@@ -20,6 +20,8 @@
 //! | `metrics`, `counters` | `/metrics` and the event counters behind it |
 //! | `events` | `/events`, the node's event stream |
 //! | `format` | formatting of times, numbers, scripts and untrusted bytes |
+
+#![warn(unreachable_pub)]
 
 mod access;
 mod body;
@@ -44,8 +46,14 @@ mod wallet_faucet;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use access::{BroadcastPolicy, CorsOrigin};
+pub use access::{BroadcastPolicy, CorsOrigin};
 pub use events::{StreamEvent, StreamRecord};
-pub(crate) use server::{application, limits};
-pub(crate) use site::{Config, ExplorerContext};
-pub(crate) use wallet_faucet::{Faucet, Unpaid};
+pub use server::{application, limits};
+pub use site::{Config, ExplorerContext};
+pub use wallet_faucet::{Faucet, Unpaid};
+
+#[cfg(test)]
+#[ctor::ctor(unsafe)]
+fn use_small_limits() {
+    quarry_core::util::limits::enter_unit_tests();
+}

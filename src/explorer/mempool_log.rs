@@ -6,12 +6,11 @@ use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use quarry_chain::events::{Event, EventLog, EventReader, MempoolEvent, RemovalReason};
 use quarry_core::primitives::{Amount, Encode, PubkeyHash, Transaction, Txid, sha256};
 use quarry_core::util::sync::lock;
+use quarry_mempool::MempoolHandle;
 use tokio_util::sync::CancellationToken;
-
-use crate::events::{Event, EventLog, EventReader, MempoolEvent, RemovalReason};
-use crate::mempool::MempoolHandle;
 
 /// Maximum total size of the removed transactions that are remembered: about 2,000 ordinary ones.
 /// They stay in memory only, because replacements are cheap enough to fill a disk with.

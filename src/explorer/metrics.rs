@@ -7,12 +7,12 @@ use std::sync::atomic::Ordering;
 use axum::extract::State;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::build::VERSION;
+use quarry_http::MetricsPage;
+use quarry_miner::StratumInfo;
+use quarry_network::NetworkStatus;
 
 use super::health::why_not_ready;
 use super::site::Site;
-use crate::http::MetricsPage;
-use crate::miner::StratumInfo;
-use crate::network::NetworkStatus;
 
 pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
     let mempool = site.context.mempool.info().await;

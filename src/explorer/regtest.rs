@@ -1,9 +1,9 @@
 //! What the explorer knows about a development chain: its tools and its well-known addresses.
 
 use quarry_core::primitives::{PubkeyHash, Txid};
+use quarry_miner::{AutoMining, MinerHandle, Regtest, faucet_payout};
 
 use super::site::Site;
-use crate::miner::{AutoMining, MinerHandle, Regtest, faucet_payout};
 
 /// Returns the regtest tools, or `None` on another network.
 pub(super) fn tools(site: &Site) -> Option<Regtest> {

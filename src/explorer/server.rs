@@ -13,6 +13,7 @@ use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use quarry_core::primitives::unix_now;
+use quarry_http::{HostPolicy, Limits, PermitPool, unknown_parameter};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -21,7 +22,6 @@ use super::index::Index;
 use super::mempool_log::MempoolLog;
 use super::site::{Config, ExplorerContext, Site};
 use super::{access, esplora, events, health, metrics, pages};
-use crate::http::{HostPolicy, Limits, PermitPool, unknown_parameter};
 
 /// Maximum concurrent connections, including event stream subscribers.
 const MAX_CONNECTIONS: usize = 256;
@@ -47,14 +47,14 @@ const HEADERS: [(HeaderName, &str); 4] = [
 ];
 
 /// Returns the server's limits, lowered to `connections` if given.
-pub(crate) fn limits(connections: Option<usize>) -> Limits {
+pub fn limits(connections: Option<usize>) -> Limits {
     Limits {
         connections: connections.map_or(MAX_CONNECTIONS, |most| most.min(MAX_CONNECTIONS)),
     }
 }
 
 /// Returns the explorer's routes, and its background work, which ends when `cancel` fires.
-pub(crate) fn application(
+pub fn application(
     context: ExplorerContext,
     config: Config,
     cancel: CancellationToken,

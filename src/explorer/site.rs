@@ -5,9 +5,14 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use quarry_chain::{ChainHandle, ChainReader, SettableClock};
 use quarry_core::keys::Address;
 use quarry_core::primitives::{BlockHash, PubkeyHash};
 use quarry_core::util::format::tail;
+use quarry_http::{HostPolicy, PermitPool};
+use quarry_mempool::MempoolHandle;
+use quarry_miner::{MinerHandle, StratumHandle};
+use quarry_network::{NetworkHandle, NetworkStatus};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -17,36 +22,32 @@ use super::error::RequestError;
 use super::index::Index;
 use super::mempool_log::MempoolLog;
 use super::wallet_faucet::Faucet;
-use crate::chain::{ChainHandle, ChainReader, SettableClock};
-use crate::http::{HostPolicy, PermitPool};
-use crate::mempool::MempoolHandle;
-use crate::miner::{MinerHandle, StratumHandle};
-use crate::network::{NetworkHandle, NetworkStatus};
 
 /// Configuration of the explorer.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Config {
+pub struct Config {
     /// Host names accepted in the `Host` header, in addition to `localhost` and IP addresses.
-    pub(crate) allowed_hosts: Vec<String>,
+    pub allowed_hosts: Vec<String>,
     /// Whether `/ready` fails while no peers are connected. Set if peers or bootnodes are
     /// configured.
-    pub(crate) expects_peers: bool,
+    pub expects_peers: bool,
     /// The directory of the index. `None` keeps the index in memory.
-    pub(crate) index_dir: Option<PathBuf>,
+    pub index_dir: Option<PathBuf>,
     /// The name that the pages show for this node.
-    pub(crate) node_name: Option<String>,
+    pub node_name: Option<String>,
     /// The origins whose pages may use the Esplora API.
-    pub(crate) cors_origins: Vec<CorsOrigin>,
-    pub(crate) broadcast: BroadcastPolicy,
+    pub cors_origins: Vec<CorsOrigin>,
+    /// The clients that may broadcast transactions.
+    pub broadcast: BroadcastPolicy,
     /// The test accounts of `up --fund`, by their number. Empty on other networks than regtest.
-    pub(crate) test_accounts: Vec<PubkeyHash>,
+    pub test_accounts: Vec<PubkeyHash>,
     /// The clock that `setmocktime` sets.
-    pub(crate) time: SettableClock,
+    pub time: SettableClock,
 }
 
 /// Handles to the node's components, from which the explorer reads.
 #[derive(Clone)]
-pub(crate) struct ExplorerContext {
+pub struct ExplorerContext {
     /// The chain and the event stream.
     pub chain: ChainHandle,
     /// The mempool.

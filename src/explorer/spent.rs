@@ -3,12 +3,12 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
+use quarry_chain::ChainReader;
+use quarry_chain::storage::StorageError;
 use quarry_core::primitives::{Block, BlockHash, Coin, OutPoint, Transaction, TxOut, Txid};
 
 use super::index::{Branch, output_of};
 use super::site::Site;
-use crate::chain::ChainReader;
-use crate::storage::StorageError;
 
 /// Returns the output that each input of a transaction outside the active chain spends, if it is
 /// known. An output that is not in the UTXO set is taken from the parent transaction.

@@ -9,10 +9,10 @@ use axum::http::StatusCode;
 use quarry_core::primitives::{Amount, PubkeyHash, Txid};
 use quarry_core::util::sync::lock;
 use quarry_core::util::{LogLimiter, log, millis};
+use quarry_http::PermitPool;
 use tokio::time::timeout;
 
 use super::error::RequestError;
-use crate::http::PermitPool;
 
 /// Payments that one client gets per [`WINDOW`]. With more, a script in a loop would drain the
 /// rewards. With fewer, the tests of one service, or a team behind one proxy, would run out.
@@ -26,7 +26,7 @@ const SCRAPE_TIMEOUT: Duration = Duration::from_secs(1);
 const LOGGED_FAILURES: u32 = 10;
 
 /// Why the wallet has not paid.
-pub(crate) enum Unpaid {
+pub enum Unpaid {
     /// It does not exist, or has too few spendable coins.
     Empty,
     /// It needs its passphrase.
@@ -48,7 +48,7 @@ pub(crate) type Wallet = dyn Fn(PubkeyHash, Amount) -> Result<Txid, Unpaid> + Se
 type Balance = dyn Fn() -> Option<Amount> + Send + Sync;
 
 /// The state of `--faucet`.
-pub(crate) struct Faucet {
+pub struct Faucet {
     /// The largest payment.
     pub(super) cap: Amount,
     wallet: Box<Wallet>,
@@ -85,7 +85,8 @@ impl Recent {
 }
 
 impl Faucet {
-    pub(crate) fn new(cap: Amount, wallet: Box<Wallet>, balance: Box<Balance>) -> Self {
+    /// Creates a faucet that pays at most `cap` per request.
+    pub fn new(cap: Amount, wallet: Box<Wallet>, balance: Box<Balance>) -> Self {
         Self {
             cap,
             wallet,

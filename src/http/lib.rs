@@ -1,6 +1,6 @@
-//! HTTP connection handling shared by the RPC server, the explorer and the dashboard.
+//! Owns the HTTP connections of the RPC server, the explorer and the dashboard, and their limits.
 //!
-//! - [`serve()`] runs a router with limits on connections, headers and idle time. Only this module
+//! - [`serve()`] runs a router with limits on connections, headers and idle time. Only this crate
 //!   uses `hyper` directly.
 //! - `serve_browsers` adds compression and room for cookies, and `asset` adds revalidation.
 //! - `Server` keeps the connections of either while its router is replaced.
@@ -9,6 +9,8 @@
 //! - [`MetricsPage`] writes the format of Prometheus.
 //! - [`PermitPool`] limits the number of concurrent blocking handlers.
 //! - [`reject_connection`] responds to a connection over the limit, on any TCP listener.
+
+#![warn(unreachable_pub)]
 
 mod asset;
 mod client;
@@ -23,20 +25,17 @@ mod parameters;
 mod permits;
 mod serve;
 mod server;
-#[cfg(test)]
-pub(crate) mod testing;
+#[doc(hidden)]
+pub mod testing;
 
 pub use asset::asset;
 pub use client::get;
 pub use forward::{Traffic, forward};
 pub use host_policy::HostPolicy;
-pub(crate) use locality::client_ip;
-pub use locality::is_local;
+pub use locality::{client_ip, is_local};
 pub use metrics::MetricsPage;
 pub use parameters::unknown_parameter;
-pub(crate) use permits::Permit;
-pub use permits::PermitPool;
-pub(crate) use serve::reject_connection;
-pub use serve::serve_browsers;
+pub use permits::{Permit, PermitPool};
 pub use serve::{Limits, serve};
-pub(crate) use server::Server;
+pub use serve::{reject_connection, serve_browsers};
+pub use server::Server;

@@ -19,7 +19,7 @@ const PROXY_HEADERS: [&str; 6] = [
 
 /// Returns the client's address. A Compose replica believes `X-Forwarded-For`, because other machines
 /// reach it only through the entrance, which sets that header.
-pub(crate) fn client_ip(request: &Request) -> Option<IpAddr> {
+pub fn client_ip(request: &Request) -> Option<IpAddr> {
     let header = request.headers().get(FORWARDED_FOR);
     let forwarded = header.filter(|_| is_replica());
     let forwarded = forwarded.and_then(|it| it.to_str().ok()?.parse().ok());

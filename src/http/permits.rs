@@ -44,7 +44,7 @@ impl PermitPool {
 
     /// Acquires `wanted` permits at once, capped at the size of the pool, or returns `None` on
     /// timeout. Requests are served in FIFO order.
-    pub(crate) async fn acquire_many(&self, wanted: u32) -> Option<Permit> {
+    pub async fn acquire_many(&self, wanted: u32) -> Option<Permit> {
         let permit = Arc::clone(&self.free).acquire_many_owned(wanted.min(self.count));
         let permit = timeout(self.acquire_timeout, permit).await.ok()?.ok()?;
         Some(Permit(RefCell::new(Some(permit))))
@@ -69,7 +69,7 @@ impl Permit {
     ///
     /// # Errors
     /// Fails if `work` panics.
-    pub(crate) async fn run_lending<T: Send + 'static>(
+    pub async fn run_lending<T: Send + 'static>(
         self,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Result<T, JoinError> {
@@ -79,7 +79,7 @@ impl Permit {
     }
 
     /// Releases all permits in excess of `needed`.
-    pub(crate) fn shrink(&self, needed: u32) {
+    pub fn shrink(&self, needed: u32) {
         if let Some(permit) = self.0.borrow_mut().as_mut() {
             let spare = permit.num_permits().saturating_sub(needed as usize);
             drop(permit.split(spare));
@@ -88,7 +88,7 @@ impl Permit {
 
     /// Releases the permit while `wait` runs (in a long poll, for example), then blocks until it is
     /// reacquired. Call this only from work started by [`run_lending`](Self::run_lending).
-    pub(crate) fn lend<T>(&self, wait: impl FnOnce() -> T) -> T {
+    pub fn lend<T>(&self, wait: impl FnOnce() -> T) -> T {
         let Some(permit) = self.0.take() else {
             return wait();
         };

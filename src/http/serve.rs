@@ -188,7 +188,7 @@ async fn accept(
 ///
 /// The write bypasses tokio, which does not write to a new socket until its reactor has reported
 /// the socket as writable.
-pub(crate) fn reject_connection(stream: TcpStream, response: &[u8]) {
+pub fn reject_connection(stream: TcpStream, response: &[u8]) {
     // The response fits in the empty send buffer, so the write does not block.
     let write = |mut socket: std::net::TcpStream| {
         socket.write_all(response)?;

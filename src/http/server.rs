@@ -36,7 +36,7 @@ struct App {
 
 /// A handle of the server.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Server {
+pub struct Server {
     app: watch::Sender<Option<Arc<App>>>,
     /// Cancelled once the last installed application has been removed and has no request in flight.
     released: watch::Sender<Option<CancellationToken>>,
@@ -47,7 +47,7 @@ pub(crate) struct Server {
 impl Server {
     /// Starts a server without an application. `serve` runs the accept loop with the given router
     /// until the given token is cancelled.
-    pub(crate) fn start(serve: impl FnOnce(Router, CancellationToken) -> JoinHandle<()>) -> Self {
+    pub fn start(serve: impl FnOnce(Router, CancellationToken) -> JoinHandle<()>) -> Self {
         let server = Self::default();
         let router = Router::new().fallback(forward).with_state(server.clone());
         let task = serve(router, server.stop.clone());
@@ -62,7 +62,7 @@ impl Server {
     }
 
     /// Sends waiting and later requests to `router`, whose work ends when `cancel` fires.
-    pub(crate) fn install(&self, router: Router, cancel: CancellationToken) {
+    pub fn install(&self, router: Router, cancel: CancellationToken) {
         let released = CancellationToken::new();
         self.released.send_replace(Some(released.clone()));
         self.app.send_replace(Some(Arc::new(App {
@@ -73,12 +73,12 @@ impl Server {
     }
 
     /// Removes the application. Requests in flight continue, and later ones wait.
-    pub(crate) fn hold_requests(&self) {
+    pub fn hold_requests(&self) {
         self.app.send_replace(None);
     }
 
     /// Completes when the removed application has no request in flight.
-    pub(crate) async fn drained(&self) {
+    pub async fn drained(&self) {
         let released = self.released.borrow().clone();
         if let Some(released) = released {
             released.cancelled().await;
@@ -86,12 +86,12 @@ impl Server {
     }
 
     /// Closes the listening socket, and each connection after its current response.
-    pub(crate) fn stop(&self) {
+    pub fn stop(&self) {
         self.stop.cancel();
     }
 
     /// Completes when the accept loop and all connections have ended.
-    pub(crate) async fn stopped(&self) {
+    pub async fn stopped(&self) {
         self.stopped.cancelled().await;
     }
 

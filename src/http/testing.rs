@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// A parsed HTTP response.
 #[derive(Debug)]
-pub(crate) struct Response {
+pub struct Response {
     pub status: u16,
     /// The status line and headers, in lower case.
     pub head: String,
@@ -15,7 +15,7 @@ pub(crate) struct Response {
 
 /// Sends `request` and reads until the server closes the connection. The write half stays open,
 /// because the server treats a half-close as a disconnect.
-pub(crate) fn exchange(address: SocketAddr, request: &[u8]) -> Response {
+pub fn exchange(address: SocketAddr, request: &[u8]) -> Response {
     let mut stream = TcpStream::connect(address).expect("the server listens");
     let limit = Some(Duration::from_secs(30));
     stream.set_read_timeout(limit).expect("a timeout above 0");
@@ -40,7 +40,7 @@ pub(crate) fn exchange(address: SocketAddr, request: &[u8]) -> Response {
 
 /// Raises the file descriptor limit to the hard limit. The usual 1,024 is too low for connection
 /// flood tests: this process holds both ends of each connection, and other tests' databases.
-pub(crate) fn allow_many_connections() {
+pub fn allow_many_connections() {
     #[cfg(unix)]
     {
         use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -52,7 +52,7 @@ pub(crate) fn allow_many_connections() {
 }
 
 /// Sends a `GET` request for `path`.
-pub(crate) fn get(address: SocketAddr, path: &str) -> Response {
+pub fn get(address: SocketAddr, path: &str) -> Response {
     exchange(
         address,
         format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes(),

@@ -28,12 +28,15 @@ pub(super) struct AddressIndex(BTreeMap<(PubkeyHash, Txid), Amounts>);
 
 /// What one transaction pays to and spends from one address.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Amounts {
-    /// In satoshis, as is `spent`.
-    pub(crate) received: u64,
-    pub(crate) spent: u64,
-    pub(crate) outputs: u32,
-    pub(crate) inputs: u32,
+pub struct Amounts {
+    /// The satoshis that its outputs pay to the address.
+    pub received: u64,
+    /// The satoshis that its inputs spend from the address.
+    pub spent: u64,
+    /// The number of its outputs that pay the address.
+    pub outputs: u32,
+    /// The number of its inputs that spend from the address.
+    pub inputs: u32,
 }
 
 impl Amounts {
@@ -123,8 +126,8 @@ impl AddressIndex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mempool::Policy;
-    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, key_of, make_tx};
+    use crate::Policy;
+    use crate::tests::model::{COIN_VALUE, Model, initial_coin, key_of, make_tx};
 
     #[test]
     fn index_built_at_once_equals_one_that_follows_each_entry() {

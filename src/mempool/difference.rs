@@ -18,13 +18,13 @@ const BUCKET_SIZE: usize = 32;
 
 /// Describes a mempool, and the transactions that its owner would accept.
 #[derive(Debug)]
-pub(crate) struct Summary {
+pub struct Summary {
     /// The digest of each bucket, over the transactions that pay `min_fee_rate`. Never empty.
-    pub(crate) buckets: Vec<u64>,
+    pub buckets: Vec<u64>,
     /// In sat/kvB.
-    pub(crate) min_fee_rate: u64,
+    pub min_fee_rate: u64,
     /// In seconds.
-    pub(crate) ages: RangeInclusive<u64>,
+    pub ages: RangeInclusive<u64>,
 }
 
 /// What a transaction adds to a digest: the first 8 bytes of its txid.
@@ -81,8 +81,8 @@ pub(super) fn page(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mempool::Policy;
-    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
+    use crate::Policy;
+    use crate::tests::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
 
     const COUNT: u8 = 255;
 

@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use quarry_chain::events::MempoolEvent;
 use quarry_core::consensus::{ChainSpec, ScriptChecks, has_relative_lock, is_final};
 use quarry_core::primitives::{Amount, Coin, OutPoint, Transaction, TxIn, Txid};
 
 use super::rate::{FeeRate, Rank};
-use crate::events::MempoolEvent;
 
 /// Memory per entry beyond its serialized size: structs, index slots (indexes may be half empty)
 /// and allocator overhead. It allows for relatives and for every index, so that real memory use
@@ -22,7 +22,7 @@ const OUTPUT_OVERHEAD: u64 = 150;
 
 /// A transaction to submit, with an optional fee limit.
 #[derive(Debug, Clone)]
-pub(crate) struct TxSubmission {
+pub struct TxSubmission {
     /// The transaction.
     pub tx: Arc<Transaction>,
     /// Reject the transaction if its fee rate exceeds this many sat/kvB (`maxfeerate`).

@@ -1,6 +1,6 @@
 //! Reject reasons for transactions, and fatal errors of the mempool thread.
 
-use crate::storage::StorageError;
+use quarry_chain::storage::StorageError;
 use quarry_core::consensus::RuleError;
 use quarry_core::primitives::{Amount, OutPoint, Txid};
 
@@ -198,7 +198,7 @@ pub enum RejectError {
 
 /// The broad category of a [`RejectError`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RejectClass {
+pub enum RejectClass {
     /// The transaction is invalid regardless of chain and mempool state.
     Invalid,
     /// The transaction is already confirmed.
@@ -248,7 +248,7 @@ impl RejectError {
     }
 
     /// Returns the category of this rejection.
-    pub(crate) const fn class(&self) -> RejectClass {
+    pub const fn class(&self) -> RejectClass {
         match self {
             Self::Rule(error) if is_invalid_on_every_branch(error) => RejectClass::Invalid,
             Self::Coinbase => RejectClass::Invalid,
@@ -285,7 +285,7 @@ impl RejectError {
     /// A txid commits to the inputs and scripts, so a bad signature or amount is invalid on every
     /// branch. Rejections that depend on the tip, on arrival order or on policy are not
     /// misbehavior.
-    pub(crate) fn is_misbehavior(&self) -> bool {
+    pub fn is_misbehavior(&self) -> bool {
         self.class() == RejectClass::Invalid
     }
 }

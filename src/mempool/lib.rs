@@ -1,4 +1,4 @@
-//! The mempool: unconfirmed transactions, admission policy and block transaction selection.
+//! Owns the unconfirmed transactions: their admission policy, their eviction and their selection for blocks.
 //!
 //! [`Pool`] holds the state. It takes the time and the chain's coins as arguments, so that a
 //! simulator can drive it. [`spawn`] starts the `mempool` thread, which changes the pool, follows
@@ -24,6 +24,8 @@
 //! - Every transaction is valid in the next block, and none is confirmed in the active chain.
 //! - Estimated memory use is within the limit.
 
+#![warn(unreachable_pub)]
+
 mod addresses;
 mod admission;
 mod block_assembly;
@@ -46,34 +48,35 @@ mod read_view;
 mod reorg;
 mod service;
 mod short_ids;
-#[cfg(test)]
-pub(crate) mod testing;
+#[doc(hidden)]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use addresses::{AddressDelta, Amounts};
-pub(crate) use block_assembly::{TemplateTransactions, TemplateTx};
-pub(crate) use difference::Summary;
-pub(crate) use entry::{EntryInfo, Package, TxSubmission};
-pub use error::MempoolError;
-pub(crate) use error::{RejectClass, RejectError};
-pub(crate) use fee_estimator::MAX_TARGET;
-pub(crate) use orphanage::OrphanInfo;
-pub(crate) use pagination::Cursor;
-pub use pagination::Page;
+pub use addresses::{AddressDelta, Amounts};
+pub use block_assembly::{TemplateTransactions, TemplateTx};
+pub use difference::Summary;
+pub use entry::{EntryInfo, Package, TxSubmission};
+pub use error::{MempoolError, RejectClass, RejectError};
+pub use fee_estimator::MAX_TARGET;
+pub use orphanage::OrphanInfo;
+pub use pagination::{Cursor, Page};
 pub use persist::{Saved, read_saved, write_saved};
 pub use policy::Policy;
-pub(crate) use pool::MempoolInfo;
-pub use pool::Pool;
+pub use pool::{MempoolInfo, Pool};
 pub use priority::Priority;
-pub(crate) use rate::FeeRate;
-pub use service::handle::ImportOptions;
-pub(crate) use service::handle::{Accepted, PackageResult};
+pub use rate::FeeRate;
+pub use service::handle::{Accepted, ImportOptions, PackageResult};
 pub use service::handle::{MempoolHandle, TxSource};
-pub use service::{MempoolTask, spawn};
-pub(crate) use service::{corrupt_files, spawn_read_only, spawn_with_file};
-pub(crate) use short_ids::HashedTx;
+pub use service::{MempoolTask, corrupt_files, spawn, spawn_read_only, spawn_with_file};
+pub use short_ids::HashedTx;
 
-pub(crate) use crate::events::RemovalReason;
 #[cfg(test)]
 pub(crate) use admission::ChainView;
+pub use quarry_chain::events::RemovalReason;
+
+#[cfg(test)]
+#[ctor::ctor(unsafe)]
+fn use_small_limits() {
+    quarry_core::util::limits::enter_unit_tests();
+}

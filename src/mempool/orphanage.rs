@@ -50,7 +50,7 @@ struct Orphan {
 
 /// An orphan transaction and its sender.
 #[derive(Debug, Clone)]
-pub(crate) struct OrphanInfo {
+pub struct OrphanInfo {
     /// The txid.
     pub txid: Txid,
     /// The transaction.

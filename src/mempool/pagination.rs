@@ -107,8 +107,8 @@ mod tests {
     use quarry_core::primitives::Encode;
 
     use super::*;
-    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
-    use crate::mempool::{Policy, Pool};
+    use crate::tests::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
+    use crate::{Policy, Pool};
 
     /// Builds a mempool of independent transactions with rising fees, plus a chain of three whose
     /// last member pays the most.

@@ -74,13 +74,13 @@ impl Default for Policy {
 
 impl Policy {
     /// Maximum transactions per package (Bitcoin Core, `MAX_PACKAGE_COUNT`).
-    pub(crate) const MAX_PACKAGE_COUNT: usize = 25;
+    pub const MAX_PACKAGE_COUNT: usize = 25;
     /// Default `maxfeerate` in sat/kvB (Bitcoin Core, `DEFAULT_MAX_RAW_TX_FEE_RATE`).
-    pub(crate) const DEFAULT_MAX_FEE_RATE: u64 = 10_000_000;
+    pub const DEFAULT_MAX_FEE_RATE: u64 = 10_000_000;
 
     /// Context-free package checks (Bitcoin Core, `IsWellFormedPackage`). Returns the reject
     /// reason.
-    pub(crate) fn package_error(package: &[TxSubmission], txids: &[Txid]) -> Option<&'static str> {
+    pub fn package_error(package: &[TxSubmission], txids: &[Txid]) -> Option<&'static str> {
         if package.len() < 2 {
             return None;
         }
@@ -119,7 +119,7 @@ impl Policy {
     }
 
     /// Whether the last transaction spends from all the others, and no parent spends from another.
-    pub(crate) fn is_child_with_parents(package: &[TxSubmission], txids: &[Txid]) -> bool {
+    pub fn is_child_with_parents(package: &[TxSubmission], txids: &[Txid]) -> bool {
         let Some(((child, parents), (_, parent_ids))) =
             package.split_last().zip(txids.split_last())
         else {

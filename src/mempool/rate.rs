@@ -8,7 +8,7 @@ use quarry_core::primitives::Txid;
 #[derive(Debug, Clone, Copy)]
 // The alignment of `i128` would add 16 bytes to each `Rank`.
 #[repr(Rust, packed(8))]
-pub(crate) struct FeeRate {
+pub struct FeeRate {
     /// Satoshis. Wide enough for any sum of fees; negative if a fee delta makes it so.
     fee: i128,
     /// Bytes; never 0.
@@ -17,7 +17,7 @@ pub(crate) struct FeeRate {
 
 impl FeeRate {
     /// Creates the rate of `fee` satoshis per `size` bytes. A size of 0 is treated as 1.
-    pub(crate) fn new(fee: i128, size: u64) -> Self {
+    pub fn new(fee: i128, size: u64) -> Self {
         Self {
             fee,
             size: size.max(1),
@@ -25,7 +25,7 @@ impl FeeRate {
     }
 
     /// Returns the rate in sat/kvB, rounded down and clamped to at least 0.
-    pub(crate) fn per_kilobyte(self) -> u64 {
+    pub fn per_kilobyte(self) -> u64 {
         let rate = self.fee.max(0).saturating_mul(1000) / i128::from(self.size);
         u64::try_from(rate).unwrap_or(u64::MAX)
     }

@@ -4,11 +4,11 @@
 use std::collections::HashSet;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use quarry_chain::events::MempoolEvent;
 use quarry_core::primitives::{Transaction, Txid};
 
 use super::difference::digest_term;
 use super::graph::TxidMap;
-use crate::events::MempoolEvent;
 
 /// The mempool's transactions as of the last published event. Clones share the same data.
 #[derive(Debug, Clone, Default)]

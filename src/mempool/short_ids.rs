@@ -9,7 +9,7 @@ use quarry_core::primitives::{ShortId, ShortIdKey, Transaction, Txid};
 use super::graph::TxGraph;
 
 /// A transaction with the txid that this node has computed from it.
-pub(crate) type HashedTx = (Txid, Arc<Transaction>);
+pub type HashedTx = (Txid, Arc<Transaction>);
 
 /// Returns the transaction for each short ID under `key`, or `None` if no transaction or several
 /// match it. Takes one pass over the mempool, regardless of the number of IDs.
@@ -54,8 +54,8 @@ fn unambiguous<T: Copy>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mempool::Policy;
-    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, make_tx};
+    use crate::Policy;
+    use crate::tests::model::{COIN_VALUE, Model, initial_coin, make_tx};
 
     #[test]
     fn mempool_transactions_are_found_by_short_id() {

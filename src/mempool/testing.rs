@@ -1,40 +1,41 @@
-//! Test fixture: a running mempool, for use by any module's tests.
+//! Test fixture: a running mempool, for use by any crate's tests.
 
 use std::sync::mpsc::{Sender, channel};
 use std::thread;
 use std::time::Duration;
 
+use quarry_chain::testing::TestChain;
+
 use super::service::handle::Command;
 use super::{MempoolHandle, MempoolTask, Policy, spawn};
-use crate::chain::testing::TestChain;
 
 /// Time allowed for the mempool thread to exit. Only a hang takes this long.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running mempool that stops on drop. Drop it before its chain.
-pub(crate) struct Running {
+pub struct Running {
     handle: MempoolHandle,
     task: Option<MempoolTask>,
 }
 
 impl Running {
     /// Starts a mempool with the default policy, using the test chain's clock.
-    pub(crate) fn over(chain: &TestChain) -> Self {
+    pub fn over(chain: &TestChain) -> Self {
         Self::with_policy(chain, Policy::default())
     }
 
     /// Starts a mempool with the given policy.
-    pub(crate) fn with_policy(chain: &TestChain, policy: Policy) -> Self {
+    pub fn with_policy(chain: &TestChain, policy: Policy) -> Self {
         let started = spawn(chain.handle().clone(), policy, chain.as_clock());
         started.expect("the mempool thread starts").into()
     }
 
-    pub(crate) const fn handle(&self) -> &MempoolHandle {
+    pub const fn handle(&self) -> &MempoolHandle {
         &self.handle
     }
 
     /// Releases the handle and the task. The caller must then join the thread.
-    pub(crate) fn into_parts(mut self) -> (MempoolHandle, MempoolTask) {
+    pub fn into_parts(mut self) -> (MempoolHandle, MempoolTask) {
         let task = self.task.take().expect("the task is present until drop");
         (self.handle.clone(), task)
     }
@@ -51,7 +52,7 @@ impl From<(MempoolHandle, MempoolTask)> for Running {
 
 impl MempoolHandle {
     /// Blocks the mempool thread until the returned sender is dropped.
-    pub(crate) fn hold_blocking(&self) -> Sender<()> {
+    pub fn hold_blocking(&self) -> Sender<()> {
         let (release, held) = channel::<()>();
         let query = Command::Query(Box::new(move |_| {
             // Both a message and a dropped sender release the thread.
@@ -65,7 +66,7 @@ impl MempoolHandle {
     }
 
     /// Makes the mempool thread panic, to test panic handling.
-    pub(crate) async fn panic_on_its_thread(&self) {
+    pub async fn panic_on_its_thread(&self) {
         let query = Command::Query(Box::new(|_| panic!("boo in the mempool")));
         let _ = self.commands.send(query).await;
     }

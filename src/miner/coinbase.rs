@@ -64,7 +64,6 @@ impl Coinbase {
     }
 
     /// Returns a coinbase that panics when serialized, to test panic handling.
-    #[cfg(test)]
     pub(super) fn broken(self) -> Self {
         Self {
             bytes: Vec::new(),

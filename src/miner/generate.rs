@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use quarry_chain::{
+    BlockAccepted, ChainHandle, ChainReader, Clock, PreparedBlock, ProposalError, SubmitError,
+};
 use quarry_core::consensus::Retarget;
 use quarry_core::primitives::{
     Amount, Block, BlockHash, BlockHeader, Encode, PubkeyHash, Transaction,
 };
+use quarry_core::sha256d::{NonceRange, NonceScanner};
 use quarry_core::util::log;
+use quarry_mempool::{MempoolHandle, TemplateTx};
 
 use super::cpu::{ChunkSize, NonceCursor, Throttle};
 use super::template::{Template, TemplateError, build_template_blocking};
-use crate::chain::{
-    BlockAccepted, ChainHandle, ChainReader, Clock, PreparedBlock, ProposalError, SubmitError,
-};
-use crate::mempool::{MempoolHandle, TemplateTx};
-use quarry_core::sha256d::{NonceRange, NonceScanner};
 
 /// Number of blocks that can share a timestamp. A block's time must exceed the median of the
 /// previous eleven, and six equal timestamps become that median.
@@ -34,9 +34,9 @@ pub struct GenerateOptions {
     /// backdated so that the last block of all batches has the current time.
     pub more: u32,
     /// Maximum number of nonces to try for the whole batch (`maxtries`).
-    pub(crate) tries: u64,
+    pub tries: u64,
     /// How the timestamps relate to the clock.
-    pub(crate) dating: Dating,
+    pub dating: Dating,
 }
 
 impl GenerateOptions {
@@ -54,7 +54,7 @@ impl GenerateOptions {
 
 /// How the timestamps of a batch of blocks relate to the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Dating {
+pub enum Dating {
     /// Backdate the batch, so that its last block has the current time.
     EndNow,
     /// Date no block before the current time, as Bitcoin Core does. Tests that set a mock time rely
@@ -112,7 +112,7 @@ pub fn generate_blocking(
 }
 
 /// Like [`generate_blocking`], at the hash rate that `throttle` allows.
-pub(crate) fn generate_throttled(
+pub fn generate_throttled(
     chain: &ChainHandle,
     mempool: Option<&MempoolHandle>,
     options: &GenerateOptions,
@@ -193,7 +193,7 @@ pub fn generate_block_blocking(
 }
 
 /// Like [`generate_block_blocking`], at the hash rate that `throttle` allows.
-pub(crate) fn generate_block_throttled(
+pub fn generate_block_throttled(
     chain: &ChainHandle,
     transactions: Vec<Arc<Transaction>>,
     payout: PubkeyHash,

@@ -1,4 +1,4 @@
-//! Block templates, CPU mining, on-demand block generation and the Stratum server.
+//! Owns the making of blocks: templates, CPU mining, blocks on demand and the Stratum server.
 //!
 //! [`spawn`] starts the CPU miner and [`serve_stratum`] starts the server for external miners.
 //! [`generate_blocking`] and [`generate_block_blocking`] mine on the caller's thread.
@@ -13,6 +13,8 @@
 //! | `cpu` | the mining threads and their controller |
 //! | `stratum` | the Stratum v1 server |
 
+#![warn(unreachable_pub)]
+
 mod coinbase;
 mod cpu;
 mod generate;
@@ -21,32 +23,35 @@ mod regtest;
 mod stratum;
 mod template;
 mod template_updater;
-#[cfg(test)]
-pub(crate) mod testing;
+#[doc(hidden)]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 
 pub use cpu::{
-    CpuShare, GuestDoesNotMine, GuestMining, KernelSpeed, LatencyStats, MinerConfig, MinerHandle,
-    MinerTask, Niceness, ThreadCount, TimeBase, measure_kernels, measure_latency, spawn,
+    CpuShare, GuestDoesNotMine, GuestMining, HashRate, KernelSpeed, LatencyStats, MinerConfig,
+    MinerConfigError, MinerError, MinerHandle, MinerStatus, MinerTask, Niceness, ThreadCount,
+    Throttle, TimeBase, guest_share, measure_kernels, measure_latency, spawn,
 };
-pub(crate) use cpu::{HashRate, MinerConfigError, MinerStatus, Throttle, guest_share};
-pub(crate) use generate::{Dating, generate_block_throttled, generate_throttled};
-pub use generate::{GenerateError, GenerateOptions, generate_block_blocking, generate_blocking};
+pub use generate::{
+    Dating, GenerateError, GenerateOptions, generate_block_blocking, generate_block_throttled,
+    generate_blocking, generate_throttled,
+};
 pub use genesis::mine_genesis;
 pub use quarry_core::sha256d::Kernel;
-pub use regtest::AutoMining;
-pub(crate) use regtest::{Regtest, RegtestError, ReorgChanges, faucet_payout};
-pub(crate) use stratum::WorkerInfo;
+pub use regtest::{AutoMining, Regtest, RegtestError, ReorgChanges, faucet_payout};
 pub use stratum::{
-    Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, check_line,
-    serve as serve_stratum,
+    Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,
+    check_line, serve as serve_stratum,
 };
-pub use template::Template;
-pub(crate) use template::{CoinbaseReserve, build_template_with_reserve_blocking};
-pub(crate) use template_updater::external_fee_interval;
 #[cfg(test)]
-pub(crate) use {
-    cpu::MinerError,
-    template::{TemplateError, build_template_blocking},
-};
+pub(crate) use template::TemplateError;
+pub(crate) use template::build_template_blocking;
+pub use template::{CoinbaseReserve, Template, build_template_with_reserve_blocking};
+pub use template_updater::external_fee_interval;
+
+#[cfg(test)]
+#[ctor::ctor(unsafe)]
+fn use_small_limits() {
+    quarry_core::util::limits::enter_unit_tests();
+}

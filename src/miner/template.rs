@@ -8,6 +8,7 @@
 use std::iter::successors;
 use std::ops::RangeInclusive;
 
+use quarry_chain::{ChainReader, PreparedBlock};
 use quarry_core::consensus::{
     BLOCK_VERSION, ChainSpec, ParentContext, required_bits, times_with_equal_bits,
 };
@@ -15,10 +16,9 @@ use quarry_core::primitives::{
     Amount, Block, BlockHash, BlockHeader, CompactTarget, HEADER_LEN, MerkleRoot, PubkeyHash,
     Target, Transaction, Txid, sha256d,
 };
+use quarry_mempool::{MempoolHandle, TemplateTransactions, TemplateTx};
 
 use super::coinbase::Coinbase;
-use crate::chain::{ChainReader, PreparedBlock};
-use crate::mempool::{MempoolHandle, TemplateTransactions, TemplateTx};
 
 /// Maximum size in bytes of the CompactSize that encodes a block's transaction count.
 const MAX_COUNT_LEN: u64 = 9;
@@ -182,7 +182,6 @@ impl Template {
     }
 
     /// Returns a template that panics when mined, to test panic handling.
-    #[cfg(test)]
     pub(super) fn broken(self) -> Self {
         Self {
             coinbase: self.coinbase.broken(),
@@ -241,7 +240,7 @@ impl Template {
     }
 
     /// Returns the block reward: subsidy plus fees.
-    pub(crate) const fn reward(&self) -> Amount {
+    pub const fn reward(&self) -> Amount {
         self.reward
     }
 
@@ -294,7 +293,7 @@ fn hash_pair(left: &[u8; 32], right: &[u8; 32]) -> [u8; 32] {
 
 /// Block space reserved for the coinbase, in bytes and sigops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct CoinbaseReserve {
+pub struct CoinbaseReserve {
     bytes: u64,
     sigops: u64,
 }
@@ -309,7 +308,7 @@ impl CoinbaseReserve {
     };
 
     /// Returns [`Self::EXTERNAL`], or a fifth of the block if that would leave less than half of it.
-    pub(crate) fn external(spec: &ChainSpec) -> Self {
+    pub fn external(spec: &ChainSpec) -> Self {
         match u64::from(spec.max_block_size) {
             size if size < 2 * Self::EXTERNAL.bytes => Self {
                 bytes: size / 5,
@@ -330,7 +329,7 @@ impl CoinbaseReserve {
     }
 
     /// Returns the reserved bytes.
-    pub(crate) const fn bytes(self) -> u64 {
+    pub const fn bytes(self) -> u64 {
         self.bytes
     }
 
@@ -387,7 +386,7 @@ pub(crate) fn build_template_blocking(
 ///
 /// # Errors
 /// See [`TemplateError`].
-pub(crate) fn build_template_with_reserve_blocking(
+pub fn build_template_with_reserve_blocking(
     chain: &ChainReader,
     mempool: Option<&MempoolHandle>,
     payout: PubkeyHash,

@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
+use quarry_chain::{ChainReader, Clock};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, PubkeyHash};
 use quarry_core::util::log;
+use quarry_mempool::MempoolHandle;
 use tokio::sync::watch;
 
 use super::template::{Template, TemplateError, build_template};
-use crate::chain::{ChainReader, Clock};
-use crate::mempool::MempoolHandle;
 
 /// Expected block time above which miners get an empty template first. With faster blocks they wait
 /// for the mempool, because many blocks would otherwise be empty.
@@ -32,7 +32,7 @@ const ASSUMED_RATE: f64 = 1e8;
 ///
 /// A longer interval makes more transactions miss the next block. A shorter one costs more
 /// templates and messages, and pushes jobs that miners still use out of Stratum's `MAX_JOBS`.
-pub(crate) fn external_fee_interval(spec: &ChainSpec) -> Duration {
+pub fn external_fee_interval(spec: &ChainSpec) -> Duration {
     Duration::from_secs((spec.target_spacing / 10).clamp(1, 10).into())
 }
 

@@ -6,25 +6,25 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::GenerateOptions;
+use quarry_chain::testing::{TestChain, coinbase_coin, key_hash, pay};
+use quarry_chain::{BlockAccepted, Clock};
 use quarry_core::consensus::{ChainSpec, GenesisPayout};
 use quarry_core::primitives::{Block, COIN, CompactTarget, OutPoint, Transaction};
 use quarry_core::sha256d::{NonceRange, NonceScanner};
+use quarry_mempool::testing::Running;
+use quarry_mempool::{MempoolHandle, TxSource};
 
-use crate::chain::testing::{TestChain, coinbase_coin, key_hash, pay};
-use crate::chain::{BlockAccepted, Clock};
-use crate::mempool::testing::Running;
-use crate::mempool::{MempoolHandle, TxSource};
-use crate::miner::{
+use super::GenerateOptions;
+use crate::{
     CpuShare, MinerConfig, MinerError, MinerHandle, MinerTask, Niceness, ThreadCount,
     build_template_blocking, generate_blocking, spawn,
 };
 
 /// Timeout for events that must happen; generous enough that only a bug reaches it.
-pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a miner configuration without a payout address, so the miner builds no templates.
-pub(crate) fn config(threads: usize) -> MinerConfig {
+pub fn config(threads: usize) -> MinerConfig {
     MinerConfig {
         threads: ThreadCount::new(threads).unwrap(),
         kernel: None,
@@ -37,21 +37,22 @@ pub(crate) fn config(threads: usize) -> MinerConfig {
 }
 
 /// Returns a miner configuration with a payout address.
-pub(crate) fn paid(threads: usize) -> MinerConfig {
+pub fn paid(threads: usize) -> MinerConfig {
     MinerConfig {
         payout: Some(key_hash(9)),
         ..config(threads)
     }
 }
 
-pub(crate) struct Node {
+pub struct Node {
     mempool: Running,
-    pub(crate) clock: Clock,
-    pub(crate) chain: TestChain,
+    pub clock: Clock,
+    pub chain: TestChain,
 }
 
 impl Node {
-    pub(crate) fn new() -> Self {
+    #[allow(clippy::new_without_default, reason = "it starts threads")]
+    pub fn new() -> Self {
         Self::with_spec(ChainSpec {
             name: "unit".into(),
             coinbase_maturity: 1,
@@ -59,7 +60,7 @@ impl Node {
         })
     }
 
-    pub(crate) fn with_spec(spec: ChainSpec) -> Self {
+    pub fn with_spec(spec: ChainSpec) -> Self {
         let chain = TestChain::with_spec(spec);
         Self {
             mempool: Running::over(&chain),
@@ -68,12 +69,12 @@ impl Node {
         }
     }
 
-    pub(crate) fn mempool(&self) -> &MempoolHandle {
+    pub fn mempool(&self) -> &MempoolHandle {
         self.mempool.handle()
     }
 
     /// Replaces the node's clock with one that counts its reads, and returns the counter.
-    pub(crate) fn count_clock_reads(&mut self) -> Arc<AtomicU64> {
+    pub fn count_clock_reads(&mut self) -> Arc<AtomicU64> {
         let reads = Arc::new(AtomicU64::new(0));
         let (counted, clock) = (Arc::clone(&reads), Arc::clone(&self.clock));
         self.clock = Arc::new(move || {
@@ -83,7 +84,7 @@ impl Node {
         reads
     }
 
-    pub(crate) fn generate(&self, count: u32) -> Vec<Block> {
+    pub fn generate(&self, count: u32) -> Vec<Block> {
         let cancel = AtomicBool::new(false);
         let mempool = Some(self.mempool());
         let hashes = generate_blocking(
@@ -100,20 +101,20 @@ impl Node {
             .collect()
     }
 
-    pub(crate) fn submit_tx(&self, tx: &Transaction) {
+    pub fn submit_tx(&self, tx: &Transaction) {
         self.mempool()
             .submit_blocking(tx.clone(), TxSource::Local)
             .unwrap();
     }
 
     /// Mines a block and returns a transaction that spends its coinbase.
-    pub(crate) fn spendable_tx(&self) -> Transaction {
+    pub fn spendable_tx(&self) -> Transaction {
         let blocks = self.generate(1);
         pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)])
     }
 
     /// Builds a template on the tip, solves it and submits the block.
-    pub(crate) fn mine_template(&self) -> Block {
+    pub fn mine_template(&self) -> Block {
         let now = (self.clock)();
         let template =
             build_template_blocking(self.chain.reader(), Some(self.mempool()), key_hash(4), now)
@@ -137,7 +138,7 @@ impl Node {
 
 /// Returns a node whose blocks need 2^72 hashes each, so the tip and the block counters never
 /// change.
-pub(crate) fn unminable() -> Node {
+pub fn unminable() -> Node {
     Node::with_spec(unminable_spec())
 }
 
@@ -151,7 +152,7 @@ fn unminable_spec() -> ChainSpec {
 }
 
 /// Like [`unminable`], with a spendable genesis output and a transaction that spends it.
-pub(crate) fn unminable_with_tx() -> (Node, Transaction) {
+pub fn unminable_with_tx() -> (Node, Transaction) {
     let mut spec = unminable_spec();
     spec.genesis.payout = GenesisPayout::KeyHash(key_hash(1));
     let coin = OutPoint {
@@ -161,7 +162,7 @@ pub(crate) fn unminable_with_tx() -> (Node, Transaction) {
     (Node::with_spec(spec), pay(1, &[coin], &[(2, 49 * COIN)]))
 }
 
-pub(crate) fn wait_until(what: &str, done: impl Fn() -> bool) {
+pub fn wait_until(what: &str, done: impl Fn() -> bool) {
     let begin = Instant::now();
     while !done() {
         assert!(
@@ -174,12 +175,12 @@ pub(crate) fn wait_until(what: &str, done: impl Fn() -> bool) {
 
 /// Sleeps briefly before asserting that something has not happened. A slow machine may hide a bug
 /// this way, but cannot fail the test.
-pub(crate) fn sleep_briefly() {
+pub fn sleep_briefly() {
     thread::sleep(Duration::from_millis(50));
 }
 
 /// Joins a miner with a timeout, so that a stuck miner fails the test instead of hanging it.
-pub(crate) fn join(task: MinerTask) -> Result<(), MinerError> {
+pub fn join(task: MinerTask) -> Result<(), MinerError> {
     let (sender, receiver) = channel();
     // The send fails if the receiver has already timed out.
     thread::spawn(move || drop(sender.send(task.join())));
@@ -189,7 +190,7 @@ pub(crate) fn join(task: MinerTask) -> Result<(), MinerError> {
 }
 
 /// Starts a CPU miner on `node`.
-pub(crate) fn mine(node: &Node, config: MinerConfig) -> (MinerHandle, MinerTask) {
+pub fn mine(node: &Node, config: MinerConfig) -> (MinerHandle, MinerTask) {
     let (chain, mempool) = (node.chain.handle().clone(), node.mempool().clone());
     spawn(config, chain, mempool, Arc::clone(&node.clock)).unwrap()
 }

@@ -5,13 +5,13 @@ use std::fmt::{self, Display};
 use std::path::PathBuf;
 
 use itertools::Itertools;
+use quarry_chain::ChainReader;
 use quarry_core::consensus::Retarget;
 use quarry_core::util::format::duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::sync::progress::{SyncProgress, SyncStage};
-use crate::chain::ChainReader;
 
 /// The free bytes below which the node could soon fail to write.
 const LITTLE_SPACE: u64 = 256 << 20;
@@ -50,7 +50,7 @@ impl Condition {
     pub const REMEMBERED_SETTING: &str = "remembered_setting";
     pub(super) const LOW_WORK_CHAIN: &str = "low_work_chain";
     pub(super) const WRONG_CLOCK: &str = "wrong_clock";
-    pub(crate) const LOW_DISK_SPACE: &str = "low_disk_space";
+    pub const LOW_DISK_SPACE: &str = "low_disk_space";
     pub(super) const UNDELIVERED: &str = "undelivered_chain";
 
     /// Creates a condition that is also a warning.
@@ -153,7 +153,7 @@ impl Condition {
     }
 
     /// Returns the free bytes of the fullest disk among those of `dirs`, and its condition.
-    pub(crate) fn of_disks(dirs: &[PathBuf]) -> Option<(u64, Option<Self>)> {
+    pub fn of_disks(dirs: &[PathBuf]) -> Option<(u64, Option<Self>)> {
         let measure = |dir| Some((fs4::available_space(dir).ok()?, dir));
         let (free, dir) = dirs.iter().filter_map(measure).min()?;
         let (mib, dir) = (free >> 20, dir.display());

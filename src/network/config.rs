@@ -35,7 +35,7 @@ pub struct Config {
     /// with a private network.
     pub quic: bool,
     /// Maximum inbound connections, apart from those of manual and allowed peers.
-    pub(crate) inbound_slots: usize,
+    pub inbound_slots: usize,
     /// Discover peers on the LAN with mDNS.
     pub mdns: bool,
     /// Discover peers with Kademlia random walks. Useful from about 50 nodes.
@@ -58,14 +58,14 @@ pub struct Config {
     /// File with the libp2p identity key. Created with mode 0600 if missing.
     pub identity_file: PathBuf,
     /// File with known addresses and bans. Created if missing.
-    pub(crate) peers_file: PathBuf,
+    pub peers_file: PathBuf,
     /// Request addresses from peers and dial them. Disable this to keep a fixed topology.
     pub ask_addresses: bool,
     /// Timeouts for detecting broken connections.
     pub link_times: LinkTimes,
     /// Minimum chain work (`nMinimumChainWork`). Chains with less are neither stored nor relayed,
     /// which protects a node that has no chain yet.
-    pub(crate) minimum_work: Work,
+    pub minimum_work: Work,
     /// User agent sent to peers, such as `quarry/0.1.0`; at most 64 bytes.
     pub agent: String,
     /// The allowed peers and link shapes, which are in effect before the first connection.

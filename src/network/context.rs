@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use libp2p::request_response::{OutboundRequestId, ResponseChannel};
 use libp2p::{PeerId, Swarm};
+use quarry_chain::ChainHandle;
 use quarry_core::primitives::{BlockHash, ChainId, Encode, SHORT_ID_LEN};
 use quarry_core::util::log;
 use quarry_core::util::{LogLimiter, millis};
+use quarry_mempool::MempoolHandle;
 use tokio::task::JoinSet;
 
 use super::behaviour::Behaviour;
@@ -21,8 +23,6 @@ use super::sync::{Arrivals, PeerKey, Progress, RequestId, SyncEvent};
 use super::task_result::TaskResult;
 use super::timer::Clock;
 use super::{Config, Counters};
-use crate::chain::ChainHandle;
-use crate::mempool::MempoolHandle;
 use crate::wire::{CompactBlock, HintedBlock, MempoolCursor, Protocol, Request, Response, Status};
 
 /// The purpose of an outbound request, which selects the component that gets its response.

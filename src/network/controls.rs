@@ -24,13 +24,14 @@ const MAX_ID_LEN: usize = 80;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Controls {
     /// The only peers that may connect; `None` allows all.
-    pub(crate) allowed: Option<Vec<AllowedPeer>>,
+    pub allowed: Option<Vec<AllowedPeer>>,
     /// The shapes of what this node sends.
     pub links: Vec<LinkRule>,
 }
 
 /// An invalid control.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[allow(missing_docs, reason = "its message describes each variant")]
 pub enum ControlError {
     #[error(
         "invalid allowed peer '{0}': expected a peer ID, a multiaddr such as /ip4/10.0.0.7/tcp/7667/p2p/<id>, or none"
@@ -115,13 +116,13 @@ impl Display for AllowedPeer {
 
 /// How the data sent to a peer is delayed. The default adds no delay.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Shape {
+pub struct Shape {
     /// One-way delay.
-    pub(crate) latency: Duration,
+    pub latency: Duration,
     /// The delay varies uniformly by up to this much in either direction.
-    pub(crate) jitter: Duration,
+    pub jitter: Duration,
     /// Bits per second; `None` is unlimited.
-    pub(crate) bandwidth: Option<u64>,
+    pub bandwidth: Option<u64>,
 }
 
 /// The shape of the link to one peer, or to every peer without a rule of its own.
@@ -134,7 +135,7 @@ pub struct LinkRule {
 
 impl LinkRule {
     /// Creates the rule for `peer`, which is a peer ID or `*`.
-    pub(crate) fn new(peer: &str, shape: Shape) -> Result<Self, ControlError> {
+    pub fn new(peer: &str, shape: Shape) -> Result<Self, ControlError> {
         let peer = match peer {
             "*" => None,
             id => Some(parse_id(id).ok_or_else(|| ControlError::LinkPeer(shortened(id)))?),
@@ -150,11 +151,12 @@ impl LinkRule {
     }
 
     /// The peer ID, or `*`.
-    pub(crate) fn peer_text(&self) -> String {
+    pub fn peer_text(&self) -> String {
         self.peer.map_or_else(|| "*".into(), |id| id.to_string())
     }
 
-    pub(crate) const fn shape(&self) -> Shape {
+    /// The latency, jitter and bandwidth of the link.
+    pub const fn shape(&self) -> Shape {
         self.shape
     }
 }
@@ -196,7 +198,7 @@ fn shortened(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     #[test]
     fn allowed_peer_needs_a_peer_id() {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quarry_chain::ChainReader;
 use quarry_core::primitives::{ChainId, Work};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -17,7 +18,6 @@ use super::peers::BanTarget;
 use super::sync::PeerChains;
 use super::sync::progress::SyncProgress;
 use super::transport::{Bandwidth, ByteCounts, Shaper};
-use crate::chain::ChainReader;
 
 /// A command from a [`NetworkHandle`] to the network task.
 #[derive(Debug)]
@@ -54,7 +54,6 @@ pub(super) enum Command {
     #[cfg(test)]
     ExhaustSideBlocks,
     /// Panic, to test task supervision.
-    #[cfg(test)]
     Panic,
 }
 
@@ -87,7 +86,8 @@ pub struct NetworkHandle {
     pub(super) minimum_work: Work,
     pub(super) local_peer_id: String,
     pub(super) chain_id: ChainId,
-    pub(crate) has_network_key: bool,
+    /// Whether only nodes with the network's key can connect.
+    pub has_network_key: bool,
     pub(super) listen: Arc<[SocketAddr]>,
     pub(super) bandwidth: Bandwidth,
     pub(super) allowed: watch::Receiver<Option<Vec<AllowedPeer>>>,
@@ -97,8 +97,8 @@ pub struct NetworkHandle {
 
 impl NetworkHandle {
     /// The handle of a stopped network that has this status.
-    #[cfg(test)]
-    pub(crate) fn showing(status: watch::Receiver<NetworkStatus>) -> Self {
+    #[doc(hidden)]
+    pub fn showing(status: watch::Receiver<NetworkStatus>) -> Self {
         Self {
             commands: mpsc::channel(1).0,
             status,
@@ -129,12 +129,12 @@ impl NetworkHandle {
     }
 
     /// Returns why the node has no peers or is behind them. It is updated twice per second.
-    pub(crate) fn diagnosis(&self) -> Diagnosis {
+    pub fn diagnosis(&self) -> Diagnosis {
         self.diagnosis.borrow().clone()
     }
 
     /// Returns the conditions of this node, whose chain is `chain`.
-    pub(crate) fn conditions(&self, chain: &ChainReader) -> Vec<Condition> {
+    pub fn conditions(&self, chain: &ChainReader) -> Vec<Condition> {
         // These two must agree with the progress that stands beside them.
         let (sync, mut list) = (self.sync_progress(chain), self.diagnosis().conditions);
         let names = [Condition::BEHIND, Condition::UNDELIVERED];
@@ -145,7 +145,7 @@ impl NetworkHandle {
     }
 
     /// Returns the conditions that are not part of normal operation.
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    pub fn warnings(&self) -> Vec<String> {
         let conditions = self.diagnosis().conditions;
         let warnings = conditions.iter().filter(|it| !it.is_ordinary);
         warnings.map(Condition::to_string).collect()
@@ -158,11 +158,12 @@ impl NetworkHandle {
     }
 
     /// Returns whether the node has yet to fetch the mempool of its first peers.
-    pub(crate) fn lacks_mempool(&self) -> bool {
+    pub fn lacks_mempool(&self) -> bool {
         self.peer_chains.borrow().lacks_mempool
     }
 
-    pub(crate) fn counters(&self) -> &Counters {
+    /// The counts of events that do not occur in a healthy network.
+    pub fn counters(&self) -> &Counters {
         &self.counters
     }
 
@@ -189,7 +190,7 @@ impl NetworkHandle {
 
     /// Given an address, undoes [`Self::add_peer`]; given a peer ID, disconnects that peer. Returns
     /// whether the peer was found.
-    pub(crate) async fn remove_peer(&self, address_or_id: &str) -> bool {
+    pub async fn remove_peer(&self, address_or_id: &str) -> bool {
         let target = match Route::parse(address_or_id) {
             Ok(route) => RemoveTarget::Route(route),
             Err(_) => RemoveTarget::Peer(address_or_id.into()),
@@ -244,7 +245,7 @@ impl NetworkHandle {
     }
 
     /// Lifts all bans.
-    pub(crate) async fn clear_bans(&self) {
+    pub async fn clear_bans(&self) {
         self.ask(Command::ClearBans).await;
     }
 
@@ -256,7 +257,7 @@ impl NetworkHandle {
 
     /// Replaces the list of the only peers that may connect, and disconnects all others. `None`
     /// allows all peers.
-    pub(crate) async fn set_allowed_peers(
+    pub async fn set_allowed_peers(
         &self,
         peers: Option<Vec<AllowedPeer>>,
     ) -> Result<(), ControlError> {
@@ -267,23 +268,19 @@ impl NetworkHandle {
 
     /// Makes the configured list of allowed peers return after `time`. Returns false if an earlier
     /// lease has expired since the list was set.
-    pub(crate) async fn lease_allowed_peers(&self, time: Duration) -> bool {
+    pub async fn lease_allowed_peers(&self, time: Duration) -> bool {
         let is_valid = self.ask(|reply| Command::LeaseAllowed(time, reply)).await;
         is_valid.unwrap_or(false)
     }
 
     /// Replaces all link rules, also for open connections. `seed` seeds the jitter's
     /// generator; the delays also depend on the peer ID and on the timing of the writes.
-    pub(crate) fn set_links(
-        &self,
-        rules: Vec<LinkRule>,
-        seed: Option<u64>,
-    ) -> Result<(), ControlError> {
+    pub fn set_links(&self, rules: Vec<LinkRule>, seed: Option<u64>) -> Result<(), ControlError> {
         self.shaper.set(rules, seed)
     }
 
     /// Returns the allowed peers and the link rules, also after the task has ended.
-    pub(crate) fn controls(&self) -> Controls {
+    pub fn controls(&self) -> Controls {
         Controls {
             allowed: self.allowed.borrow().clone(),
             links: self.shaper.rules(),
@@ -291,8 +288,8 @@ impl NetworkHandle {
     }
 
     /// Makes the network task panic, to test task supervision.
-    #[cfg(test)]
-    pub(crate) async fn panic_in_its_task(&self) {
+    #[doc(hidden)]
+    pub async fn panic_in_its_task(&self) {
         let _ = self.commands.send(Command::Panic).await;
     }
 
@@ -333,7 +330,7 @@ impl NetworkHandle {
 
 impl SyncProgress {
     /// The progress of a chain that may have no network.
-    pub(crate) fn with(network: Option<&NetworkHandle>, reader: &ChainReader) -> Self {
+    pub fn with(network: Option<&NetworkHandle>, reader: &ChainReader) -> Self {
         let offline = || Self::of(reader, PeerChains::default(), Work::ZERO);
         network.map_or_else(offline, |it| it.sync_progress(reader))
     }

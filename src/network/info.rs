@@ -27,7 +27,7 @@ pub struct PeerInfo {
     /// Latest ping round-trip time.
     pub latency_ms: Option<u64>,
     /// Minimum ping round-trip time.
-    pub(crate) least_latency_ms: Option<u64>,
+    pub least_latency_ms: Option<u64>,
     /// Bytes transferred over the peer's connections.
     pub bytes: ByteCounts,
     /// The peer's user agent, in printable ASCII.
@@ -45,26 +45,27 @@ pub struct PeerInfo {
     /// Gossip messages, requests and responses received.
     pub messages_received: u64,
     /// Requests and responses sent. Outgoing gossip is not counted per peer.
-    pub(crate) messages_sent: u64,
+    pub messages_sent: u64,
     /// The height that headers presync has reached, while it runs.
-    pub(crate) presync_height: Option<u32>,
+    pub presync_height: Option<u32>,
     /// Whether we request addresses from this peer, or it has requested ours.
-    pub(crate) exchanges_addresses: bool,
+    pub exchanges_addresses: bool,
     /// Addresses received from this peer.
-    pub(crate) addresses_received: u64,
+    pub addresses_received: u64,
 }
 
 /// The node's conditions, and the facts behind them on which its readiness depends.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Diagnosis {
-    pub(crate) conditions: Vec<Condition>,
+pub struct Diagnosis {
+    /// All conditions that apply now.
+    pub conditions: Vec<Condition>,
     /// Why no peer is connected, if none is.
-    pub(crate) alone: Option<String>,
+    pub alone: Option<String>,
     /// Why the node is behind all of its peers and not catching up, if it is.
-    pub(crate) stuck: Option<String>,
+    pub stuck: Option<String>,
     /// Whether every configured peer has turned out to be this node, or in a pod a service name
     /// without addresses, so that none is to be awaited.
-    pub(crate) has_only_itself: bool,
+    pub has_only_itself: bool,
 }
 
 /// The current network state, for the status line and health checks.
@@ -91,9 +92,9 @@ pub struct NetworkMetrics {
     /// Peers in the gossipsub mesh of the `blocks` topic.
     pub mesh_blocks: usize,
     /// Peers in the gossipsub mesh of the `txs` topic.
-    pub(crate) mesh_transactions: usize,
+    pub mesh_transactions: usize,
     /// Peers disconnected since startup because they stopped delivering gossip.
-    pub(crate) silent_links: u64,
+    pub silent_links: u64,
     /// Number of active bans.
     pub bans: usize,
     /// Peers in the address book.
@@ -104,11 +105,11 @@ pub struct NetworkMetrics {
 
 /// Counts, since startup, of events that do not occur in a healthy network.
 #[derive(Debug, Default)]
-pub(crate) struct Counters {
+pub struct Counters {
     /// Better chains that only the periodic status poll revealed.
-    pub(crate) poll_discoveries: AtomicU64,
+    pub poll_discoveries: AtomicU64,
     /// Additions to a peer's misbehavior score.
-    pub(crate) penalties: AtomicU64,
+    pub penalties: AtomicU64,
     /// Peers that were disconnected because they had stopped delivering gossip.
     pub(crate) silent_links: AtomicU64,
 }

@@ -1,4 +1,4 @@
-//! The peer-to-peer network. This is the only module that uses libp2p.
+//! Owns the connections to peers: discovery, gossip and sync. This is the only crate that uses libp2p.
 //!
 //! `start` builds the swarm and starts one tokio task that owns it. The task ends when its token
 //! is cancelled or on a fatal error, and the caller joins it. Calls to the chain and the mempool
@@ -10,6 +10,7 @@
 //!
 //! | directory | job |
 //! |---|---|
+//! | [`wire`] | the protobuf messages and their limits |
 //! | [`sync`] | download of headers and blocks; how far the node is behind |
 //! | `discovery` | addresses: the address book, mDNS, Kademlia, invitations; dialing |
 //! | `transport` | TCP, QUIC, Noise, Yamux, private networks, link shaping, bandwidth accounting |
@@ -26,7 +27,10 @@
 //! Internally, a point in time is the `Duration` since the task started. Times that are stored or
 //! sent to peers are Unix seconds.
 
+#![warn(unreachable_pub)]
+
 pub mod sync;
+pub mod wire;
 
 mod behaviour;
 mod condition;
@@ -53,31 +57,30 @@ mod transport;
 
 pub use condition::Condition;
 pub use config::{Config, Installation, LinkTimes};
-pub(crate) use controls::{AllowedPeer, ControlError, Controls, LinkRule, Shape};
+pub use controls::{AllowedPeer, ControlError, Controls, LinkRule, Shape};
 pub use discovery::Invitation;
 pub use discovery::driver::spec_fetch::{FetchError, fetch_spec, fetch_spec_on_lan};
 pub(crate) use error::AddressError;
 pub use error::NetworkError;
 pub use handle::NetworkHandle;
-pub use info::PeerInfo;
-pub(crate) use info::{
-    AddedPeer, BanInfo, Counters, Diagnosis, KnownPeer, NetworkMetrics, NetworkStatus,
-};
+pub(crate) use info::{AddedPeer, BanInfo, Counters, KnownPeer};
+pub use info::{Diagnosis, NetworkMetrics, NetworkStatus, PeerInfo};
 pub use req_resp::info::Info;
 pub use sync::progress::{SyncProgress, SyncStage};
 
-pub(crate) use discovery::driver::peers_file::check_peers_file;
-pub use discovery::driver::peers_file::has_had_peers;
-pub use peers::BanTarget;
-pub(crate) use peers::check_identity;
-pub(crate) use service::{
-    canonical_peer_address, check_config, check_external_address, check_peer_address,
-};
-pub use service::{check_free, start};
-pub(crate) use transport::NetworkKeyError;
-pub use transport::{check_network_key, create_network_key};
+pub use discovery::driver::peers_file::{check_peers_file, has_had_peers};
 #[cfg(test)]
-pub(crate) use {
-    peers::{BanAction, Misbehavior, Scores},
-    transport::ByteCounts,
+pub(crate) use peers::{BanAction, Misbehavior, Scores};
+pub use peers::{BanTarget, check_identity};
+pub use service::{
+    canonical_peer_address, check_config, check_external_address, check_free, check_peer_address,
+    start,
 };
+pub(crate) use transport::NetworkKeyError;
+pub use transport::{ByteCounts, check_network_key, create_network_key};
+
+#[cfg(test)]
+#[ctor::ctor(unsafe)]
+fn use_small_limits() {
+    quarry_core::util::limits::enter_unit_tests();
+}

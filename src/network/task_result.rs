@@ -7,7 +7,9 @@ use std::sync::Arc;
 use libp2p::PeerId;
 use libp2p::gossipsub::MessageAcceptance;
 use libp2p::request_response::ResponseChannel;
+use quarry_chain::PreparedBlock;
 use quarry_core::primitives::{BlockHash, BlockHeader, Transaction, Txid};
+use quarry_mempool::HashedTx;
 
 use super::peers::{Misbehavior, TargetId};
 use super::relay::Rejection;
@@ -18,8 +20,6 @@ use super::sync::{
     BlockValidationResult, BlocksResponse, ChainSnapshot, PeerKey, PeerStatus, RequestFailure,
     RequestId, SyncEvent,
 };
-use crate::chain::PreparedBlock;
-use crate::mempool::HashedTx;
 use crate::wire::{CompactBlock, MempoolCursor, MempoolFilter, Protocol, Response};
 
 /// The result of a background task.

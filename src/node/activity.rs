@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
+use quarry_chain::ChainHandle;
+use quarry_chain::events::{ChainEvent, Event, EventReader};
 use quarry_core::primitives::{Amount, Block, BlockHash, PubkeyHash, Txid};
 use quarry_core::util::format;
+use quarry_network::NetworkHandle;
+use quarry_wallet::service::WalletService;
+use quarry_wallet::service::fate::PaymentEvent;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::sync::broadcast::{Receiver, Sender};
 use tokio::task::block_in_place;
 use tokio_util::sync::CancellationToken;
 
 use super::event_logger::Notice;
-use crate::chain::ChainHandle;
-use crate::events::{ChainEvent, Event, EventReader};
-use crate::network::NetworkHandle;
-use crate::wallet_service::WalletService;
-use crate::wallet_service::fate::PaymentEvent;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs)]

@@ -8,10 +8,9 @@ use std::fs;
 use std::io::{self, BufRead, Write};
 use std::path::Path;
 
+use quarry_chain::PreparedBlock;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, Decode, DecodeError};
-
-use crate::chain::PreparedBlock;
 
 /// Size of the smallest possible block: header, transaction count and a 60-byte coinbase.
 const MIN_BLOCK_LEN: u32 = 80 + 1 + 60;

@@ -3,11 +3,12 @@
 use std::error::Error;
 use std::iter;
 
+use quarry_chain::ChainError;
+use quarry_chain::storage::StorageError::{Damaged, Database};
+use quarry_network::NetworkError;
+use quarry_rpc::{RpcError, code};
+
 use super::OpenError;
-use crate::chain::ChainError;
-use crate::network::NetworkError;
-use crate::rpc::{RpcError, code};
-use crate::storage::StorageError::{Damaged, Database};
 
 /// Returns true if `error` or one of its sources reports database corruption or a database I/O
 /// failure. A wrapper of these errors must not be `#[error(transparent)]`, which skips them.

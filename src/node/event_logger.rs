@@ -4,12 +4,11 @@
 
 use std::time::Duration;
 
+use quarry_chain::events::{ChainEvent, Event, EventReader, MempoolEvent, PeerEvent};
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::{LogLimiter, TokenBucket, log};
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
-
-use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, PeerEvent};
 
 /// Capacity of the notice channel. A slower receiver loses the oldest notices.
 pub(super) const NOTICE_CAPACITY: usize = 64;

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, PubkeyHash, Txid};
+use quarry_explorer::{Faucet, Unpaid};
+use quarry_rpc::RpcContext;
+use quarry_wallet::service::catch_up::{self, Lag};
+use quarry_wallet::service::pay::{Checks, Order, pay};
+use quarry_wallet::service::spend::SpendRequest;
+use quarry_wallet::service::{Error, LoadedWallet, WalletContext, WalletService};
+use quarry_wallet::{PaymentError, WalletError};
 
 use super::config::Config;
-use crate::explorer::{Faucet, Unpaid};
-use crate::rpc::RpcContext;
-use crate::wallet::{PaymentError, WalletError};
-use crate::wallet_service::catch_up::{self, Lag};
-use crate::wallet_service::pay::{Checks, Order, pay};
-use crate::wallet_service::spend::SpendRequest;
-use crate::wallet_service::{Error, LoadedWallet, WalletContext, WalletService};
 
 /// Returns the faucet of `--faucet`, if the node has one.
 pub(super) fn start(config: &Config, services: Arc<RpcContext>) -> Option<Arc<Faucet>> {

@@ -3,7 +3,7 @@
 //! The node stops if RocksDB cannot open a file, so connections must never exhaust the descriptors.
 //! The database itself is configured to use at most half of them, and each index reserves its own.
 
-use crate::storage::raise_fd_limit;
+use quarry_chain::storage::raise_fd_limit;
 
 /// Desired limit: enough for the database and for every server at its maximum number of
 /// connections.

@@ -7,12 +7,11 @@ use std::io;
 use std::sync::LazyLock;
 use std::sync::atomic::AtomicBool;
 
+use quarry_chain::{ChainHandle, ChainReader, Clock};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Amount, Coin, PubkeyHash};
-
-use crate::chain::{ChainHandle, ChainReader, Clock};
-use crate::miner::{GenerateOptions, faucet_payout, generate_blocking};
-use crate::wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
+use quarry_miner::{GenerateOptions, faucet_payout, generate_blocking};
+use quarry_wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
 
 /// Returns all test accounts, in order. Only regtest has any.
 pub(super) fn test_accounts(spec: &ChainSpec) -> Vec<PubkeyHash> {

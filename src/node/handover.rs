@@ -5,13 +5,14 @@
 
 use std::sync::Arc;
 
+use quarry_chain::SettableClock;
+use quarry_miner::{AutoMining, HashRate};
+use quarry_network::Controls;
+use quarry_rpc::{Cookie, NodeFile};
+
 use super::config::Config;
 use super::datadir::NetworkDir;
 use super::servers::Servers;
-use crate::chain::SettableClock;
-use crate::miner::{AutoMining, HashRate};
-use crate::network::Controls;
-use crate::rpc::{Cookie, NodeFile};
 
 /// The settings that RPC calls can change while the node runs.
 pub(super) struct Adjustable {

@@ -1,4 +1,4 @@
-//! The composition root: configures, starts, supervises and stops all components of a node.
+//! Owns a node's settings and data directory, and starts, supervises and stops the crates below it.
 //!
 //! | module | purpose |
 //! |---|---|
@@ -19,6 +19,8 @@
 //! | `memory_limit` | the warning of a low address space limit |
 //! | `database_error` | recognises database failures in an error chain |
 //! | `block_file` | Bitcoin Core's block file format |
+
+#![warn(unreachable_pub)]
 
 mod activity;
 mod block_file;
@@ -44,9 +46,6 @@ mod start_error;
 mod tasks;
 mod telemetry;
 
-pub use crate::storage::raise_fd_limit;
-pub use crate::wallet_service::fate::PaymentEvent;
-pub use crate::wallet_service::idempotency::check_payment_id;
 pub use activity::{Activity, ActivityWatch, Reorg};
 pub use block_file::{BlockFileError, BlockFileReader, write_record};
 pub use block_file::{XorKey, xor_key_beside};
@@ -67,10 +66,19 @@ pub use datadir::reindex::{RebuildError, Rebuilt, reindex};
 pub use datadir::{ChainChoiceError, DataDir, NetworkDir};
 pub use doctor::{DATADIR_FACT, DoctorReport, Level, PlannedStart, examine, other_owner};
 pub use handover::Handover;
+pub use quarry_chain::storage::raise_fd_limit;
 pub use quarry_core::util::format::shell_word;
+pub use quarry_wallet::service::fate::PaymentEvent;
+pub use quarry_wallet::service::idempotency::check_payment_id;
 pub use running::{NodeStatus, NodeView, RunningNode};
 pub use signals::stop_on_signals;
 pub use start::start;
 pub use start_checks::check_start;
 pub use start_error::StartError;
 pub use telemetry::{LogFormat, check_log_level, init as init_telemetry};
+
+#[cfg(test)]
+#[ctor::ctor(unsafe)]
+fn use_small_limits() {
+    quarry_core::util::limits::enter_unit_tests();
+}

@@ -4,12 +4,11 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use quarry_chain::ChainReader;
+use quarry_miner::{MinerHandle, StratumHandle};
+use quarry_network::NetworkHandle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-
-use crate::chain::ChainReader;
-use crate::miner::{MinerHandle, StratumHandle};
-use crate::network::NetworkHandle;
 
 /// Interval at which the end of a pause is checked.
 const PAUSE_POLL: Duration = Duration::from_millis(100);

@@ -3,7 +3,7 @@
 //! The mock time ends with its process, but the blocks that it dated stay. On the system clock, no
 //! further block could be mined until that date.
 
-use crate::chain::{ChainReader, SettableClock};
+use quarry_chain::{ChainReader, SettableClock};
 
 /// Sets the mock time to that of the tip, if a regtest chain cannot be extended at the clock's time.
 /// Returns the time that it has set.

@@ -11,12 +11,12 @@ use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::OwnedFd;
 
 use quarry_core::os::interfaces::{CAN_RESERVE_PORTS, is_ipv6_preferred};
+use quarry_network::NetworkError;
 use tokio::net::TcpSocket;
 
 use super::config::Config;
 use super::config::ports::{self, ListenAt, Service};
 use super::start_error::StartError;
-use crate::network::{self, NetworkError};
 
 /// The reserved P2P listen addresses.
 pub(super) struct P2pPorts {
@@ -35,7 +35,7 @@ impl P2pPorts {
         for other in others {
             if let Some(port @ 1..) = other.port.or(first.port) {
                 let shared = SocketAddr::from(([0, 0, 0, 0], port));
-                network::check_free(other.resolve_secondary(shared), config.quic)?;
+                quarry_network::check_free(other.resolve_secondary(shared), config.quic)?;
             }
         }
         let is_busy = |address| is_port_busy(&listen, config.quic, address);
@@ -117,7 +117,7 @@ fn is_port_busy(listen: &[ListenAt], quic: bool, first: SocketAddr) -> bool {
     let sharing = listen.iter().skip(1).filter(|other| other.port.is_none());
     let sharing = sharing.map(|other| other.resolve_secondary(first));
     iter::once(first).chain(sharing).any(|address| {
-        let checked = network::check_free(address, quic);
+        let checked = quarry_network::check_free(address, quic);
         matches!(checked, Err(NetworkError::PortBusy { .. }))
     })
 }

@@ -3,8 +3,14 @@
 use std::io;
 use std::time::Duration;
 
+use quarry_chain::{ChainHandle, SettableClock, Tip};
 use quarry_core::primitives::{Amount, PubkeyHash};
 use quarry_core::util::log;
+use quarry_mempool::MempoolHandle;
+use quarry_miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
+use quarry_network::{Condition, NetworkHandle, NetworkStatus, SyncProgress};
+use quarry_rpc::{ClockChange, Restart};
+use quarry_wallet::service::WalletService;
 use tokio::sync::broadcast;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -16,12 +22,6 @@ use super::funding;
 use super::handover::{Adjustable, Handover, Presence, Published};
 use super::servers::Servers;
 use super::tasks::{TaskError, TaskExit, Tasks};
-use crate::chain::{ChainHandle, SettableClock, Tip};
-use crate::mempool::MempoolHandle;
-use crate::miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
-use crate::network::{Condition, NetworkHandle, NetworkStatus, SyncProgress};
-use crate::rpc::{ClockChange, Restart};
-use crate::wallet_service::WalletService;
 
 /// Shutdown timeout. Tasks still running after it are abandoned, which is safe for the database.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(9);

@@ -3,6 +3,8 @@
 use std::convert::Infallible;
 use std::io;
 
+use quarry_http::Server;
+use quarry_rpc::Restart;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -10,9 +12,6 @@ use super::config::ports::{self, Bound, Service};
 use super::config::{Config, Endpoints, StratumSettings};
 use super::p2p_ports::P2pPorts;
 use super::start_error::{StartError, system};
-use crate::explorer;
-use crate::http::{self, Server};
-use crate::rpc::{self, Restart};
 
 /// The sockets of all services, before any server uses them.
 pub(super) struct Sockets {
@@ -81,14 +80,14 @@ impl Servers {
         let connections = Some(connections);
         Ok(Self {
             rpc: Server::start(|app, stop| {
-                http::serve("rpc", rpc, app, rpc::limits(connections), stop)
+                quarry_http::serve("rpc", rpc, app, quarry_rpc::limits(connections), stop)
             }),
             explorer: Server::start(|app, stop| {
-                http::serve_browsers(
+                quarry_http::serve_browsers(
                     "explorer",
                     explorer,
                     app,
-                    explorer::limits(connections),
+                    quarry_explorer::limits(connections),
                     stop,
                 )
             }),

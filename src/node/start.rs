@@ -12,7 +12,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
+use quarry_chain::{ChainHandle, ChainOptions, SettableClock};
 use quarry_core::util::log;
+use quarry_explorer::ExplorerContext;
+use quarry_mempool::{MempoolHandle, Policy};
+use quarry_miner::{MinerConfig, MinerHandle, Payouts, StratumConfig, StratumHandle};
+use quarry_network::{Controls, NetworkHandle};
+use quarry_rpc::{
+    ActiveCalls, Cookie, LongPolls, NodeFile, Restart, RpcConfig, RpcContext, RpcUser,
+};
+use quarry_wallet::service::WalletService;
 use tokio::sync::broadcast;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -32,15 +41,6 @@ use super::start_checks::check_start;
 use super::start_error::{StartError, system};
 use super::tasks::{TaskError, Tasks};
 use super::telemetry;
-use crate::chain::{ChainHandle, ChainOptions, SettableClock};
-use crate::explorer::{self, ExplorerContext};
-use crate::mempool::{self, MempoolHandle, Policy};
-use crate::miner::{self, MinerConfig, MinerHandle, Payouts, StratumConfig, StratumHandle};
-use crate::network::{self, Controls, NetworkHandle};
-use crate::rpc::{
-    self, ActiveCalls, Cookie, LongPolls, NodeFile, Restart, RpcConfig, RpcContext, RpcUser,
-};
-use crate::wallet_service::WalletService;
 
 /// How long opening the database may continue after shutdown is requested. The attempt is then
 /// abandoned, which is safe for the database.
@@ -245,7 +245,7 @@ impl Starting<'_> {
 
     /// Starts the mempool, which loads its saved transactions in the background.
     fn start_mempool(&mut self, fee_estimate: Option<u64>) -> Result<MempoolHandle, StartError> {
-        let (mempool, mut task) = mempool::spawn_with_file(
+        let (mempool, mut task) = quarry_mempool::spawn_with_file(
             self.chain.clone(),
             Policy::default(),
             self.time.clock(),
@@ -286,13 +286,13 @@ impl Starting<'_> {
         mempool: &MempoolHandle,
     ) -> Result<NetworkHandle, StartError> {
         let configured = self.config.network(listen);
-        let settings = network::Config {
+        let settings = quarry_network::Config {
             inbound_slots: configured.inbound_slots.min(self.files.connections()),
             controls: controls.clone(),
             ..configured
         };
         let (chain, cancel) = (self.chain.clone(), self.cancel.clone());
-        let (handle, task) = network::start(settings, chain, mempool.clone(), cancel)?;
+        let (handle, task) = quarry_network::start(settings, chain, mempool.clone(), cancel)?;
         self.tasks.spawn(
             "network",
             async move { task.await?.map_err(TaskError::from) },
@@ -316,7 +316,7 @@ impl Starting<'_> {
             enabled: false,
             guest: self.config.guest,
         };
-        let (miner, mut task) = miner::spawn(
+        let (miner, mut task) = quarry_miner::spawn(
             settings,
             self.chain.clone(),
             mempool.clone(),
@@ -349,7 +349,7 @@ impl Starting<'_> {
             },
             connections: self.files.miners(),
         };
-        let (stratum, task) = miner::serve_stratum(
+        let (stratum, task) = quarry_miner::serve_stratum(
             listener,
             settings,
             self.chain.clone(),
@@ -406,7 +406,7 @@ impl Starting<'_> {
     }
 
     fn start_wallet_sync(&mut self, context: Arc<RpcContext>) {
-        let sync = rpc::sync_wallets(context, self.cancel.clone());
+        let sync = quarry_rpc::sync_wallets(context, self.cancel.clone());
         self.tasks.spawn("wallets", sync);
     }
 
@@ -421,7 +421,7 @@ impl Starting<'_> {
             users,
         };
         let cookie = Arc::clone(cookie);
-        rpc::router(context, cookie, settings, self.cancel.clone())
+        quarry_rpc::router(context, cookie, settings, self.cancel.clone())
     }
 
     /// Starts the explorer's background work, and returns its routes.
@@ -436,7 +436,7 @@ impl Starting<'_> {
             faucet: faucet::start(config, rpc),
             started: self.started,
         };
-        let settings = explorer::Config {
+        let settings = quarry_explorer::Config {
             allowed_hosts: config.allowed_hosts.clone(),
             expects_peers: config.expects_peers(),
             index_dir: Some(config.network_dir().path().join("index")),
@@ -446,7 +446,8 @@ impl Starting<'_> {
             test_accounts: funding::test_accounts(&config.spec),
             time: self.time.clone(),
         };
-        let (router, background) = explorer::application(context, settings, self.cancel.clone());
+        let (router, background) =
+            quarry_explorer::application(context, settings, self.cancel.clone());
         self.tasks.spawn("explorer", async move {
             background.await;
             Ok::<(), Infallible>(())

@@ -7,6 +7,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use quarry_rpc::Cookie;
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 
 use super::config::Config;
@@ -14,8 +15,6 @@ use super::datadir::NetworkDir;
 use super::datadir::open::{OpenError, check_unfinished};
 use super::fd_limit::FdLimit;
 use super::start_error::{StartError, system};
-use crate::network;
-use crate::rpc::Cookie;
 
 /// Fails if a node would refuse to start with `config`. Blocking.
 ///
@@ -42,8 +41,8 @@ pub(super) fn refusals(config: &Config) -> Vec<StartError> {
         dir.check_restore(&config.spec).map_err(StartError::from),
         check_not_lost(&dir).map_err(StartError::from),
         config.password_user().map(drop).map_err(system("the RPC")),
-        network::check_identity(&p2p.identity_file).map_err(StartError::from),
-        network::check_config(&p2p).map_err(StartError::from),
+        quarry_network::check_identity(&p2p.identity_file).map_err(StartError::from),
+        quarry_network::check_config(&p2p).map_err(StartError::from),
         Cookie::check_path(dir.path()).map_err(StartError::from),
         check_node_file(&dir).map_err(system("node.json")),
     ];

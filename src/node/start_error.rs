@@ -2,11 +2,11 @@
 
 use std::io;
 
+use quarry_network::NetworkError;
+
 use super::config::ports::PortError;
 use super::datadir::open::OpenError;
 use super::fd_limit::TooFewFiles;
-use crate::network::NetworkError;
-use crate::rpc;
 
 /// The node could not start. Its stored data is unchanged.
 #[derive(Debug, thiserror::Error)]
@@ -25,7 +25,7 @@ pub enum StartError {
     Network(#[from] NetworkError),
     /// The RPC cookie cannot be created.
     #[error(transparent)]
-    Cookie(#[from] rpc::CookieError),
+    Cookie(#[from] quarry_rpc::CookieError),
     /// The OS failed to provide a thread, socket or file.
     #[error("cannot start {what}: {source}")]
     System {

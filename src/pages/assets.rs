@@ -8,7 +8,7 @@ macro_rules! embed {
 }
 
 /// The files that the explorer uses too. They are served beside the dashboard's own.
-const SHARED: &[(&str, &str)] = embed!("../node/explorer/assets/shared/":
+const SHARED: &[(&str, &str)] = embed!("../explorer/assets/shared/":
     "block-tree.css",
     "block-tree.js",
     "theme.css",
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn every_asset_file_is_served() {
-        for dir in ["assets", "../node/explorer/assets/shared"] {
+        for dir in ["assets", "../explorer/assets/shared"] {
             assert_served(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir), "");
         }
     }

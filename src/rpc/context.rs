@@ -5,24 +5,24 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use quarry_chain::{ChainHandle, ChainReader, Clock, SettableClock};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
+use quarry_mempool::{MempoolHandle, Pool};
+use quarry_miner::{HashRate, MinerHandle, StratumHandle};
+use quarry_network::{Controls, NetworkHandle, SyncProgress, has_had_peers};
+use quarry_wallet::service::{Peers, Progress, WalletContext, WalletService};
 use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
 use super::restart::Restart;
 use super::server::active_calls::ActiveCalls;
-use crate::chain::{ChainHandle, ChainReader, Clock, SettableClock};
-use crate::mempool::{MempoolHandle, Pool};
-use crate::miner::{HashRate, MinerHandle, StratumHandle};
-use crate::network::{Controls, NetworkHandle, SyncProgress, has_had_peers};
-use crate::rpc::error::{RpcError, stopped};
-use crate::rpc::server::long_polls::LongPolls;
-use crate::wallet_service::{Peers, Progress, WalletContext, WalletService};
+use crate::error::{RpcError, stopped};
+use crate::server::long_polls::LongPolls;
 
 /// Handles to the running node's services, shared by all RPC calls.
-pub(crate) struct RpcContext {
+pub struct RpcContext {
     /// The chain state.
     pub chain: ChainHandle,
     /// The mempool.
@@ -34,10 +34,11 @@ pub(crate) struct RpcContext {
     /// The P2P network. Methods that require it return -31 if it is `None`.
     pub network: Option<NetworkHandle>,
     /// Whether peers are configured, so that having no connection means the node is isolated.
-    pub(crate) expects_peers: bool,
+    pub expects_peers: bool,
     /// The loaded wallets.
     pub wallet: WalletService,
-    pub(crate) long_polls: LongPolls,
+    /// Limits the calls that wait for a change.
+    pub long_polls: LongPolls,
     /// Cancelling this token shuts the node down.
     pub stop: CancellationToken,
     /// Source of Unix time, for block timestamps and wallet records.
@@ -51,16 +52,19 @@ pub(crate) struct RpcContext {
     /// The chain database directory, for `size_on_disk`.
     pub database: PathBuf,
     /// Enables or disables `debug` logging for a top-level module.
-    pub(crate) set_debug_log: fn(&'static str, bool),
+    pub set_debug_log: fn(&'static str, bool),
     /// The name that the operator has given the node.
-    pub(crate) name: Option<String>,
-    pub(crate) p2p: Option<SocketAddr>,
-    pub(crate) explorer: Option<SocketAddr>,
+    pub name: Option<String>,
+    /// The address at which the node accepts peers, if it does.
+    pub p2p: Option<SocketAddr>,
+    /// The explorer's address, if the node serves it.
+    pub explorer: Option<SocketAddr>,
     /// The network controls with which the node was started.
-    pub(crate) controls: Controls,
+    pub controls: Controls,
     /// The hash rate with which the node was started.
-    pub(crate) hash_rate: Option<HashRate>,
-    pub(crate) restart: Restart,
+    pub hash_rate: Option<HashRate>,
+    /// Restarts the node's components, to restore a snapshot.
+    pub restart: Restart,
 }
 
 struct NodePeers {
@@ -94,7 +98,7 @@ impl Peers for NodePeers {
 
 impl RpcContext {
     /// The services of a process without a miner, a network or a listening socket.
-    pub(crate) fn offline(
+    pub fn offline(
         chain: ChainHandle,
         mempool: MempoolHandle,
         wallet: WalletService,
@@ -157,7 +161,7 @@ impl RpcContext {
     }
 
     /// The subset of the services that wallets use.
-    pub(crate) fn wallet_context(&self) -> WalletContext {
+    pub fn wallet_context(&self) -> WalletContext {
         WalletContext {
             peers: Arc::new(NodePeers {
                 network: self.network.clone(),
@@ -182,7 +186,7 @@ impl RpcContext {
 ///
 /// # Errors
 /// A sync pass panicked.
-pub(crate) async fn sync_wallets(
+pub async fn sync_wallets(
     context: Arc<RpcContext>,
     cancel: CancellationToken,
 ) -> Result<(), JoinError> {

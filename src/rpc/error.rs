@@ -3,13 +3,12 @@
 
 use std::fmt::Display;
 
+use quarry_chain::SubmitError;
 use quarry_core::keys::AddressError;
 use quarry_core::util::input::excerpt;
+use quarry_wallet::service::{self, BumpError};
+use quarry_wallet::{BalanceOverflowError, DescriptorError, PaymentError, PsbtError, WalletError};
 use serde_json::{Value, json};
-
-use crate::chain::SubmitError;
-use crate::wallet::{BalanceOverflowError, DescriptorError, PaymentError, PsbtError, WalletError};
-use crate::wallet_service::{self, BumpError};
 
 /// Defines the error code constants and a table of their descriptions for the reference.
 macro_rules! codes {
@@ -134,7 +133,7 @@ impl RpcError {
     }
 
     /// Converts a wallet error. A failure to build a transaction gets the given `code`.
-    pub(crate) fn of_spend(error: wallet_service::Error, code: i32) -> Self {
+    pub(crate) fn of_spend(error: service::Error, code: i32) -> Self {
         let is_creation_failure = error.is_creation_failure();
         let error = Self::from(error);
         if is_creation_failure {
@@ -290,9 +289,9 @@ impl From<PsbtError> for RpcError {
     }
 }
 
-impl From<wallet_service::Error> for RpcError {
-    fn from(error: wallet_service::Error) -> Self {
-        use wallet_service::Error;
+impl From<service::Error> for RpcError {
+    fn from(error: service::Error) -> Self {
+        use service::Error;
         let message = error.to_string();
         let code = match error {
             Error::Wallet(error) => return error.into(),

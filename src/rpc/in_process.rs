@@ -5,23 +5,25 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quarry_http::{Permit, PermitPool};
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
 use super::schema::arguments::Arguments;
 use super::schema::method::Call;
 use super::{RpcContext, RpcError, methods};
-use crate::http::{Permit, PermitPool};
 
 /// The methods of a node, for a single caller.
-pub(crate) struct InProcess {
-    pub(crate) context: Arc<RpcContext>,
+pub struct InProcess {
+    /// The services that the methods use.
+    pub context: Arc<RpcContext>,
     permit: Permit,
     runtime: Runtime,
 }
 
 impl InProcess {
-    pub(crate) fn new(context: RpcContext) -> io::Result<Self> {
+    /// Prepares calls of the methods on these services.
+    pub fn new(context: RpcContext) -> io::Result<Self> {
         let mut builder = Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).enable_time().build()?;
         let permit = runtime.block_on(PermitPool::new(1, Duration::from_secs(1)).acquire());
@@ -33,12 +35,7 @@ impl InProcess {
     }
 
     /// Calls a method on the wallet `wallet`. Blocking.
-    pub(crate) fn call(
-        &self,
-        wallet: &str,
-        method: &str,
-        params: Value,
-    ) -> Result<Value, RpcError> {
+    pub fn call(&self, wallet: &str, method: &str, params: Value) -> Result<Value, RpcError> {
         let method = methods::find(method).ok_or_else(|| RpcError::internal(method))?;
         let call = Call {
             context: &self.context,

@@ -1,4 +1,4 @@
-//! JSON-RPC server with Bitcoin Core's methods, and a client for it.
+//! Owns the JSON-RPC interface: a server with Bitcoin Core's methods, and a client for it.
 //!
 //! [`router`] handles the requests of a listener that the node owns.
 //! Handlers run on blocking threads: they parse arguments, call a service and format the result.
@@ -15,7 +15,9 @@
 //! | `results` | the result structs that handlers share with the CLI and the lab |
 //! | `json` | conversions between JSON and amounts, blocks, transactions and descriptors |
 //! | `context` | the node services and settings available to handlers |
-//! | `error` | error codes, and the mapping from other modules' errors |
+//! | `error` | error codes, and the mapping from other crates' errors |
+
+#![warn(unreachable_pub)]
 
 mod client;
 mod context;
@@ -30,22 +32,28 @@ mod schema;
 mod server;
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 
 pub use client::cli_params::{named_params, positional_params};
 pub use client::node_file::NodeFile;
 pub use client::{Client, ClientError};
-pub(crate) use context::{RpcContext, sync_wallets};
+pub use context::{RpcContext, sync_wallets};
 pub use error::{RpcError, code};
 pub use schema::openrpc::openrpc;
 pub use schema::reference::reference;
-pub(crate) use server::active_calls::ActiveCalls;
-pub(crate) use server::cookie::{Cookie, CookieError};
-pub(crate) use server::long_polls::LongPolls;
+pub use server::active_calls::ActiveCalls;
+pub use server::cookie::{Cookie, CookieError};
+pub use server::long_polls::LongPolls;
 pub use server::users::RpcUser;
-pub(crate) use server::{RpcConfig, limits, router};
+pub use server::{RpcConfig, limits, router};
 
-pub(crate) use in_process::InProcess;
-pub(crate) use restart::{ClockChange, Restart};
+pub use in_process::InProcess;
+pub use restart::{ClockChange, Restart};
 #[cfg(test)]
 pub(crate) use server::MAX_BODY;
+
+#[cfg(test)]
+#[ctor::ctor(unsafe)]
+fn use_small_limits() {
+    quarry_core::util::limits::enter_unit_tests();
+}

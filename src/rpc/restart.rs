@@ -1,12 +1,12 @@
 //! The request with which `restoresnapshot` has the node restart its components.
 
+use quarry_http::Server;
 use tokio::sync::watch;
-
-use crate::http::Server;
 
 /// What the restarted node does with its clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ClockChange {
+pub enum ClockChange {
+    /// Leave the clock as it is.
     Keep,
     /// Set this mock time; 0 is the system clock.
     Set(u64),
@@ -14,13 +14,14 @@ pub(crate) enum ClockChange {
 
 /// A restart of the node's components behind its HTTP servers. Clones share the request.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Restart {
+pub struct Restart {
     servers: Vec<Server>,
     request: watch::Sender<Option<ClockChange>>,
 }
 
 impl Restart {
-    pub(crate) fn new(servers: Vec<Server>) -> Self {
+    /// Creates a restart during which `servers` hold their requests.
+    pub fn new(servers: Vec<Server>) -> Self {
         Self {
             servers,
             request: watch::Sender::default(),
@@ -39,13 +40,13 @@ impl Restart {
     }
 
     /// Completes once a restart has been requested.
-    pub(crate) async fn requested(&self) {
+    pub async fn requested(&self) {
         // `self` holds the sender, so the channel cannot close.
         let _ = self.request.subscribe().wait_for(Option::is_some).await;
     }
 
     /// Returns the last request's change of the clock.
-    pub(crate) fn clock(&self) -> ClockChange {
+    pub fn clock(&self) -> ClockChange {
         self.request.borrow().unwrap_or(ClockChange::Keep)
     }
 }

@@ -24,16 +24,16 @@ pub(super) type OutPoints = HashSet<OutPoint, CoinHasher>;
 
 /// The chain state needed to determine coinbase maturity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BalanceContext {
+pub struct BalanceContext {
     /// Height of the active tip.
-    pub(crate) tip_height: u32,
+    pub tip_height: u32,
     /// Confirmations that a coinbase output needs; see [`coinbase_confirmations`].
     pub coinbase_maturity: u32,
 }
 
 /// Balances by category. No coin counts in more than one category, apart from `total`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Balances {
+pub struct Balances {
     /// Confirmed, mature and not spent in the mempool.
     pub spendable: Amount,
     /// Coinbase outputs that have not matured.
@@ -49,7 +49,7 @@ pub(crate) struct Balances {
 /// The coins exceed the maximum supply, so they cannot come from one valid chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the wallet's coins add up to more than 21000000; the chain database is corrupt")]
-pub(crate) struct BalanceOverflowError;
+pub struct BalanceOverflowError;
 
 impl Balances {
     /// Classifies the confirmed `coins` of `owner`, given the mempool transactions that involve it.
@@ -99,7 +99,7 @@ impl Balances {
 }
 
 /// The confirmed coins of one address, in a size that does not depend on their number.
-pub(crate) struct AddressCoins {
+pub struct AddressCoins {
     pub(super) context: BalanceContext,
     pub(super) owner: PubkeyHash,
     /// The value of all of them, in satoshis.
@@ -110,7 +110,7 @@ pub(crate) struct AddressCoins {
 
 impl AddressCoins {
     /// Returns the outputs that mempool transactions spend or create.
-    pub(crate) fn involved(pending: &[(Txid, Arc<Transaction>)]) -> OutPoints {
+    pub fn involved(pending: &[(Txid, Arc<Transaction>)]) -> OutPoints {
         let mut points = OutPoints::default();
         for (txid, tx) in pending {
             points.extend(tx.inputs.iter().map(|input| input.previous_output));
@@ -124,7 +124,7 @@ impl AddressCoins {
     }
 
     /// Reads all coins of `owner`.
-    pub(crate) fn read<E>(
+    pub fn read<E>(
         context: BalanceContext,
         owner: PubkeyHash,
         coins: impl Iterator<Item = Result<(OutPoint, Coin), E>>,
@@ -147,7 +147,7 @@ impl AddressCoins {
     }
 
     /// Returns the confirmed balance and its parts, given the address's mempool transactions.
-    pub(crate) fn balances(
+    pub fn balances(
         self,
         pending: &[(Txid, Arc<Transaction>)],
     ) -> Result<(Amount, Balances), BalanceOverflowError> {

@@ -107,7 +107,7 @@ pub(super) fn has_id(bytes: &[u8], id: PubkeyHash) -> bool {
 }
 
 /// Fails if one of the three files is mounted by itself, and so lies apart from the others.
-pub(crate) fn check_mounts(wallet: &Path) -> Result<(), WalletError> {
+pub fn check_mounts(wallet: &Path) -> Result<(), WalletError> {
     let mut files = three_files(wallet).into_iter();
     let mounted = files.find(|file| is_mount_point(file));
     mounted.map_or(Ok(()), |path| Err(WalletError::Mounted { path }))

@@ -1,9 +1,8 @@
-//! The wallet: HD keys, transaction tracking and spending.
+//! Owns the wallets: their keys, their files, their transactions and their payments.
 //!
 //! A [`Wallet`] is an open wallet file, and its methods block on disk I/O. One wallet serves every
-//! network of a data directory, with a BIP44 account per coin type. The other types do no I/O. This
-//! module uses neither the chain database nor the network: callers supply blocks and UTXOs, and
-//! broadcast the transactions.
+//! network of a data directory, with a BIP44 account per coin type. Only [`service`] and [`snapshot`]
+//! read the chain and the mempool. The other modules get blocks and UTXOs from their callers.
 //!
 //! | Module | Contents |
 //! |---|---|
@@ -20,6 +19,10 @@
 //! | `spend` | coin selection, transaction building and signing |
 //! | `psbt` | partially signed transactions |
 //! | `paths` | wallet names and paths in the data directory |
+//! | [`service`] | the loaded wallets of a node: sync, rescan, spending and rebroadcast |
+//! | [`snapshot`] | named snapshots of the chain, the mempool and the wallets' transactions |
+
+#![warn(unreachable_pub)]
 
 mod balance;
 mod copies;
@@ -32,57 +35,55 @@ mod metadata;
 mod paths;
 mod payment_tag;
 mod persist;
-pub(crate) mod psbt;
+pub mod psbt;
+pub mod service;
+pub mod snapshot;
 pub mod spend;
 mod tx_store;
-#[allow(
-    clippy::module_inception,
-    reason = "named after the type that it defines"
-)]
 mod wallet;
 
-#[cfg(test)]
-pub(crate) mod naive_model;
-#[cfg(test)]
-mod testing;
+#[doc(hidden)]
+pub mod naive_model;
+#[doc(hidden)]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use balance::coinbase_confirmations;
-pub(crate) use balance::{AddressCoins, BalanceContext, BalanceOverflowError, Balances};
-pub use descriptor::with_checksum;
-pub(crate) use descriptor::{DerivedKey, Descriptor, DescriptorError};
-pub(crate) use error::PaymentError;
-pub use error::WalletError;
-pub(crate) use files::check_mounts;
+pub use balance::{
+    AddressCoins, BalanceContext, BalanceOverflowError, Balances, coinbase_confirmations,
+};
+pub use descriptor::{DerivedKey, Descriptor, DescriptorError, with_checksum};
+#[cfg(test)]
+pub(crate) use error::PhraseError;
+pub use error::{PaymentError, WalletError};
+pub use files::check_mounts;
 pub(crate) use keychain::addresses::AddressRanges;
 pub use keychain::addresses::{OwnedAddress, Source};
 pub use keychain::encryption::KdfParams;
 pub use keychain::hd::LOOKAHEAD;
 pub use keychain::hd::{Branch, GAP_LIMIT};
-pub use keychain::imports::Import;
-pub(crate) use keychain::imports::{ListedDescriptor, MAX_IMPORT_RANGE};
-pub(crate) use keychain::test_accounts::MAX_TEST_ACCOUNTS;
-pub use keychain::test_accounts::{TEST_PHRASE, test_keys};
+pub use keychain::imports::{Import, ListedDescriptor, MAX_IMPORT_RANGE};
+pub use keychain::test_accounts::{MAX_TEST_ACCOUNTS, TEST_PHRASE, test_keys};
 pub use metadata::check_label;
-pub(crate) use paths::{
-    WalletStamp, files_of_wallet, stamp_of, three_files, wallet_name, wallets_dir,
-};
-pub use paths::{meant_name, wallet_file};
+pub(crate) use paths::{WalletStamp, stamp_of};
+pub use paths::{files_of_wallet, meant_name, three_files, wallet_file, wallet_name, wallets_dir};
 pub(crate) use payment_tag::{PaymentTag, TagMatch};
-pub(crate) use persist::outgoing::Outgoing;
+pub use persist::outgoing::Outgoing;
 pub(crate) use persist::payment_ids::PaymentId;
-pub(crate) use psbt::{InputState, Psbt, PsbtError, PsbtKey};
+pub use psbt::{InputState, Psbt, PsbtError, PsbtKey};
 pub(crate) use spend::coin_selection::MAX_TX_BYTES;
 pub use spend::coin_selection::{FeeRate, WalletCoin};
-pub use spend::tx_builder::{Payment, prepare, sign_prepared};
-pub(crate) use spend::tx_builder::{
-    PreparedTransaction, SignedTransaction, default_max_fee, worth_spending,
+pub use spend::tx_builder::{
+    Payment, PreparedTransaction, default_max_fee, prepare, sign_prepared,
 };
-pub(crate) use tx_store::{
-    BlockConflict, Detail, ListedCoin, MissingAncestor, Payee, Received, Total, TxRecord, TxStatus,
-    TxStore, WalletTx,
-};
+pub(crate) use spend::tx_builder::{SignedTransaction, worth_spending};
+pub(crate) use tx_store::WalletBalances;
+pub(crate) use tx_store::{BlockConflict, MissingAncestor, TxRecord};
+pub use tx_store::{Detail, ListedCoin, Payee, Received, Total, TxStatus, TxStore, WalletTx};
 pub use wallet::Wallet;
+
 #[cfg(test)]
-pub(crate) use {error::PhraseError, tx_store::WalletBalances};
+#[ctor::ctor(unsafe)]
+fn use_small_limits() {
+    quarry_core::util::limits::enter_unit_tests();
+}

@@ -40,11 +40,7 @@ impl Wallet {
     ///
     /// # Errors
     /// [`WalletError::TextTooLong`], or an I/O error.
-    pub(crate) fn set_label(
-        &mut self,
-        hashes: &[PubkeyHash],
-        label: &str,
-    ) -> Result<(), WalletError> {
+    pub fn set_label(&mut self, hashes: &[PubkeyHash], label: &str) -> Result<(), WalletError> {
         check_label(label)?;
         self.modify(|file, _| {
             for hash in hashes {
@@ -56,14 +52,14 @@ impl Wallet {
 
     /// Returns the recorded outgoing transactions of a chain, oldest first: all that are not deeply
     /// confirmed, and any others that compaction has not yet pruned.
-    pub(crate) fn outgoing(&self, chain: &ChainId) -> impl Iterator<Item = &Outgoing> {
+    pub fn outgoing(&self, chain: &ChainId) -> impl Iterator<Item = &Outgoing> {
         let all = self.journal.sent().iter();
         all.filter(move |(of, _)| of == chain).map(|(_, sent)| sent)
     }
 
     /// Returns a recorded outgoing transaction.
     #[must_use]
-    pub(crate) fn outgoing_payment(&self, chain: &ChainId, txid: &Txid) -> Option<&Outgoing> {
+    pub fn outgoing_payment(&self, chain: &ChainId, txid: &Txid) -> Option<&Outgoing> {
         self.journal.sent().get(chain, txid)
     }
 
@@ -164,7 +160,7 @@ impl Wallet {
     ///
     /// # Errors
     /// [`WalletError::TextTooLong`], or an I/O error.
-    pub(crate) fn record_outgoing(
+    pub fn record_outgoing(
         &mut self,
         chain: ChainId,
         sent: &[Outgoing],
@@ -250,7 +246,7 @@ impl Wallet {
     /// Replaces the transactions and locked coins of a chain with those of the backup `saved`, or
     /// removes them if there is no backup of this wallet. Keys, addresses and labels are kept, and so
     /// are the idempotency keys unless the caller `forgets_ids`. No node may have the wallet loaded on that chain.
-    pub(crate) fn roll_back(
+    pub fn roll_back(
         &mut self,
         chain: &ChainId,
         saved: Option<&Self>,
@@ -293,7 +289,7 @@ impl Wallet {
 
     /// Abandons every payment on a chain, until it confirms again. No node may have the wallet loaded
     /// on that chain.
-    pub(crate) fn abandon_all(&mut self, chain: ChainId) -> Result<(), WalletError> {
+    pub fn abandon_all(&mut self, chain: ChainId) -> Result<(), WalletError> {
         let mut latest = BTreeMap::new();
         for line in self
             .history(chain, 0)?

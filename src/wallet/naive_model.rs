@@ -10,11 +10,11 @@ use quarry_core::primitives::{
 use super::{Detail, Received, TxStatus, TxStore, WalletBalances};
 
 #[derive(Default)]
-pub(crate) struct NaiveWallet {
+pub struct NaiveWallet {
     /// Every transaction that ever concerned the wallet.
-    pub(crate) known: BTreeMap<Txid, Transaction>,
+    pub known: BTreeMap<Txid, Transaction>,
     /// Includes the rewards whose blocks the wallet saw being disconnected.
-    pub(crate) abandoned: BTreeSet<Txid>,
+    pub abandoned: BTreeSet<Txid>,
     /// Every other transaction that was ever in the chain or the mempool.
     foreign: BTreeMap<Txid, Transaction>,
     /// Those of `foreign` that the node's blocks have.
@@ -35,12 +35,12 @@ fn inputs(tx: &Transaction) -> Vec<OutPoint> {
 
 impl NaiveWallet {
     /// Starts on another chain without a reorg, as after a move to a new node.
-    pub(crate) fn forget_chain(&mut self) {
+    pub fn forget_chain(&mut self) {
         self.live.clear();
     }
 
     /// Allows the wallet to forget the transactions of others that no stored block has, as at a load.
-    pub(crate) fn forget_unstored(&mut self) {
+    pub fn forget_unstored(&mut self) {
         let unstored = self
             .foreign
             .keys()
@@ -49,13 +49,13 @@ impl NaiveWallet {
     }
 
     /// Allows the wallet to forget all transactions of others, as on a node without the old blocks.
-    pub(crate) fn forget_stored(&mut self) {
+    pub fn forget_stored(&mut self) {
         self.stored.clear();
         self.forget_unstored();
     }
 
     /// Looks at the chain, from height 1, and at the mempool, which lists parents first.
-    pub(crate) fn observe(
+    pub fn observe(
         &mut self,
         blocks: &[Block],
         pool: &[Transaction],
@@ -180,7 +180,7 @@ impl NaiveWallet {
         !is_dead(txid) && self.dead_lineage(*txid).iter().any(is_dead)
     }
 
-    pub(crate) fn status(&self, txid: &Txid) -> TxStatus {
+    pub fn status(&self, txid: &Txid) -> TxStatus {
         if let Some(status) = self.live_status(txid) {
             return status;
         }
@@ -215,7 +215,7 @@ impl NaiveWallet {
     }
 
     /// Asserts that the store has the same transactions, conflicts, coins and balances.
-    pub(crate) fn assert_matches(&self, store: &TxStore, maturity: u32, context: &str) {
+    pub fn assert_matches(&self, store: &TxStore, maturity: u32, context: &str) {
         let statuses: BTreeMap<Txid, TxStatus> = self
             .known
             .keys()

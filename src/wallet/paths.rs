@@ -59,13 +59,13 @@ pub fn meant_name<'a>(data_dir: &Path, typed: &'a str) -> &'a str {
 
 /// Returns the directory of the named wallets.
 #[must_use]
-pub(crate) fn wallets_dir(data_dir: &Path) -> PathBuf {
+pub fn wallets_dir(data_dir: &Path) -> PathBuf {
     data_dir.join(WALLETS_DIR)
 }
 
 /// Returns the wallet name for a file in [`wallets_dir`], or `None` if it is not a wallet file's
 /// name.
-pub(crate) fn wallet_name(path: &Path) -> Option<String> {
+pub fn wallet_name(path: &Path) -> Option<String> {
     let name = path.file_stem()?.to_str()?.replace(ESCAPED_SLASH, "/");
     (path.extension()? == EXTENSION && is_valid_name(&name)).then_some(name)
 }
@@ -85,7 +85,7 @@ fn is_valid_name(name: &str) -> bool {
 pub(crate) type WalletStamp = [Option<FileStamp>; 3];
 
 /// Returns the paths of the wallet file at `path`, of its journal and of its history.
-pub(crate) fn three_files(path: &Path) -> [PathBuf; 3] {
+pub fn three_files(path: &Path) -> [PathBuf; 3] {
     let [journal, history, _] = COMPANIONS.map(|extension| path.with_added_extension(extension));
     [path.to_owned(), journal, history]
 }
@@ -97,7 +97,7 @@ pub(crate) fn stamp_of(path: &Path) -> WalletStamp {
 
 /// Returns the wallet file at `path` and the files that belong to it, whether these exist or not.
 /// Returns nothing if `path` is a link, or is not a wallet file.
-pub(crate) fn files_of_wallet(path: &Path) -> Vec<PathBuf> {
+pub fn files_of_wallet(path: &Path) -> Vec<PathBuf> {
     let is_file = path.symlink_metadata().is_ok_and(|found| found.is_file());
     if !is_file || !has_wallet_format(path) {
         return Vec::new();

@@ -23,7 +23,7 @@ const DOMAIN: &[u8] = b"quarry payment id";
 
 /// The values that a transaction has if it is the payment of an ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct PaymentTag {
+pub struct PaymentTag {
     lock_time: u32,
     /// `None` in a transaction that does not signal replaceability, or in a fee bump of one.
     sequence: Option<u32>,
@@ -109,8 +109,8 @@ mod tests {
     use quarry_core::primitives::{OutPoint, PubkeyHash, Txid};
 
     use super::*;
-    use crate::wallet::spend::tx_builder::SEQUENCE_LOCKED;
-    use crate::wallet::testing::transaction;
+    use crate::spend::tx_builder::SEQUENCE_LOCKED;
+    use crate::testing::transaction;
 
     fn tag(xpub: &str, id: &str) -> PaymentTag {
         PaymentTag::derive(xpub, ChainId::from_bytes([7; 32]), id)

@@ -1,4 +1,4 @@
-//! Transaction builder shared by the wallet's tests.
+//! Shorthands for the tests of wallets.
 
 use quarry_core::primitives::{
     ChainId, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut,
@@ -6,7 +6,7 @@ use quarry_core::primitives::{
 };
 
 /// Builds an unsigned transaction that spends `from` and pays each (hash, satoshis) pair in `to`.
-pub(super) fn transaction(
+pub fn transaction(
     from: &[OutPoint],
     to: impl IntoIterator<Item = (PubkeyHash, u64)>,
     lock_time: u32,
@@ -29,15 +29,15 @@ pub(super) fn transaction(
 }
 
 /// Bitcoin Core's P2PKH dust limit in satoshis, which leaves room for a remainder below it.
-pub(crate) const DUST_LIMIT: u64 = 546;
+pub const DUST_LIMIT: u64 = 546;
 
 /// Shorthands for tests with one network.
 impl super::Wallet {
-    pub(crate) fn draw(&mut self, coin_type: u32) -> Result<PubkeyHash, super::WalletError> {
+    pub fn draw(&mut self, coin_type: u32) -> Result<PubkeyHash, super::WalletError> {
         self.new_address(ChainId::ZERO, coin_type, super::Branch::External)
     }
 
-    pub(crate) fn draw_change(&mut self, coin_type: u32) -> Result<PubkeyHash, super::WalletError> {
+    pub fn draw_change(&mut self, coin_type: u32) -> Result<PubkeyHash, super::WalletError> {
         self.new_address(ChainId::ZERO, coin_type, super::Branch::Change)
     }
 }

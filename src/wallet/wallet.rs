@@ -135,7 +135,7 @@ impl Wallet {
     }
 
     /// Creates a wallet without private keys, with `now` as its creation time.
-    pub(crate) fn create_watch_only(path: &Path, now: u64) -> Result<Self, WalletError> {
+    pub fn create_watch_only(path: &Path, now: u64) -> Result<Self, WalletError> {
         io::create_parent_dir(path)?;
         let lock = WriteLock::acquire(path)?;
         let mut id = [0; 20];
@@ -152,7 +152,7 @@ impl Wallet {
     ///
     /// # Errors
     /// [`WalletError::AlreadyExists`], the errors of opening the backup, or an I/O error.
-    pub(crate) fn restore_file(
+    pub fn restore_file(
         path: impl AsRef<Path>,
         data_dir: &Path,
         copy: impl AsRef<Path>,
@@ -220,7 +220,7 @@ impl Wallet {
     ///
     /// # Errors
     /// [`WalletError::AlreadyExists`], or an I/O error.
-    pub(crate) fn back_up(&mut self, copy: impl AsRef<Path>) -> Result<(), WalletError> {
+    pub fn back_up(&mut self, copy: impl AsRef<Path>) -> Result<(), WalletError> {
         self.refresh_journal()?;
         self.reload()?;
         // Only a wallet in use leaves a lock file. Its journal can have IDs that exist nowhere else.
@@ -255,7 +255,7 @@ impl Wallet {
     }
 
     /// Returns the files in `data_dir` that have this wallet's recovery phrase in clear text.
-    pub(crate) fn clear_copies(&self, data_dir: &Path) -> Vec<PathBuf> {
+    pub fn clear_copies(&self, data_dir: &Path) -> Vec<PathBuf> {
         copies::clear_copies(data_dir, self.file.id)
     }
 
@@ -361,7 +361,7 @@ impl Wallet {
     /// Returns the number of journal lines skipped because they are corrupt or belong to another
     /// wallet.
     #[must_use]
-    pub(crate) const fn corrupt_journal_lines(&self) -> u64 {
+    pub const fn corrupt_journal_lines(&self) -> u64 {
         self.journal.corrupt_lines()
     }
 
@@ -380,14 +380,14 @@ impl Wallet {
 
     /// Returns whether the wallet has private keys, locked or not.
     #[must_use]
-    pub(crate) const fn has_private_keys(&self) -> bool {
+    pub const fn has_private_keys(&self) -> bool {
         !self.file.watch_only
     }
 
     /// Returns how often the set of descriptors has changed since the wallet was opened. Data
     /// cached from the descriptors stays valid while this number is unchanged.
     #[must_use]
-    pub(crate) const fn key_changes(&self) -> u64 {
+    pub const fn key_changes(&self) -> u64 {
         self.key_changes
     }
 
@@ -399,7 +399,7 @@ impl Wallet {
 
     /// Returns the wallet file's format version.
     #[must_use]
-    pub(crate) const fn format_version(&self) -> u32 {
+    pub const fn format_version(&self) -> u32 {
         self.file.version()
     }
 

@@ -26,7 +26,7 @@ TIMEOUT_SECONDS = 30
 FIND_TIMEOUT_MS = 90_000
 # For a step that needs many blocks of real miners. Only long variants and walk.py have such steps.
 MINING_TIMEOUT_SECONDS = 180
-ASSET_DIRECTORIES = [ROOT / "src/pages/assets", ROOT / "src/node/explorer/assets/shared"]
+ASSET_DIRECTORIES = [ROOT / "src/pages/assets", ROOT / "src/explorer/assets/shared"]
 PAGES = {"/": "index.html", "/join": "join.html"}
 POLICY = re.search(
     r'CONTENT_SECURITY_POLICY,\s*"(.+)"', (ROOT / "src/lab/dashboard/routes.rs").read_text()

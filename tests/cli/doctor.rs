@@ -4,8 +4,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
+use quarry_chain::storage::Store;
 use quarry_core::consensus::ChainSpec;
-use quarry_node::storage::Store;
 use serde_json::Value;
 use test_support::cli::DataDir;
 use test_support::harness;

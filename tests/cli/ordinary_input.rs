@@ -65,8 +65,7 @@ fn byte_order_mark_is_not_part_of_a_passphrase() {
             &format!("\u{feff}{}", PHRASE.replace(' ', ",\r\n")),
         )
         .ok();
-    let mut wallet =
-        quarry_node::wallet::Wallet::open(datadir.file("wallet.json")).expect("a wallet");
+    let mut wallet = quarry_wallet::Wallet::open(datadir.file("wallet.json")).expect("a wallet");
     for passphrase in ["secret", "\u{feff}secret"] {
         wallet.unlock(passphrase).expect("the mark does not count");
     }

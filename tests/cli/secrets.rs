@@ -5,8 +5,8 @@ use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 
 use quarry_core::primitives::ChainId;
-use quarry_node::wallet::Branch;
-use quarry_node::wallet::{KdfParams, Wallet};
+use quarry_wallet::Branch;
+use quarry_wallet::{KdfParams, Wallet};
 use test_support::cli::DataDir;
 
 const PASSPHRASE: &str = "correct horse battery staple";

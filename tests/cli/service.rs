@@ -53,7 +53,7 @@ fn text_json_toml_and_logs_escape_control_characters() {
     let mut datadir = DataDir::new();
     let mut spec = ChainSpec::draft("club", PubkeyHash::from_bytes([1; 20]), 1_700_000_000);
     spec.genesis.message = HOSTILE.to_owned();
-    let spec = quarry_node::miner::mine_genesis(spec).to_toml();
+    let spec = quarry_miner::mine_genesis(spec).to_toml();
     fs::write(datadir.file("network.toml"), &spec).unwrap();
     let shown = safe(datadir.run(&["chain", "show"]).ok());
     fs::write(datadir.file("network.toml"), shown).unwrap();

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quarry_node::rpc::Client;
+use quarry_rpc::Client;
 use serde_json::{Value, json};
 use test_support::cli::wait_until;
 

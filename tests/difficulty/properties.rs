@@ -3,10 +3,11 @@
 //! Properties take the constants as a parameter, so that negative controls can show them failing,
 //! for example without the emergency adjustment.
 
+use std::sync::Arc;
+
+use quarry_chain::{ChainOptions, open};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::CompactTarget;
-use quarry_node::chain::{ChainOptions, open};
-use std::sync::Arc;
 
 use crate::scenarios::*;
 use crate::simulation::{Miners, Simulation, TimestampStrategy};

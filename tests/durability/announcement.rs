@@ -6,7 +6,7 @@ use std::{fs, thread};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{COIN, Encode, OutPoint, Script, TxOut, Txid, UncheckedAmount};
-use quarry_node::rpc::Client;
+use quarry_rpc::Client;
 use serde_json::{Value, json};
 use test_support::block;
 use test_support::harness::{kill_command, wait_until};

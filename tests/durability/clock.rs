@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quarry_node::rpc::NodeFile;
+use quarry_rpc::NodeFile;
 use serde_json::json;
 use test_support::harness::{TIMEOUT, holds_within};
 

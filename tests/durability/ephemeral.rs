@@ -1,6 +1,6 @@
 //! An ephemeral node waits for the disk only for files that outlive it.
 
-use quarry_node::rpc::Client;
+use quarry_rpc::Client;
 use serde_json::{Value, json};
 use test_support::harness::wait_until;
 

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::temp_path;
 use quarry_core::primitives::Encode;
-use quarry_node::node::write_record;
-use quarry_node::wallet::GAP_LIMIT;
+use quarry_node::write_record;
+use quarry_wallet::GAP_LIMIT;
 use test_support::harness::{sized, text_of};
 
 use crate::fixtures::{old_chain, wallet_template};

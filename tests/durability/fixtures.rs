@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 
+use quarry_chain::{ChainHandle, ChainOptions, SettableClock};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Block, Encode, PubkeyHash, Transaction};
-use quarry_node::chain::{self, ChainHandle, ChainOptions, SettableClock};
-use quarry_node::mempool::{self, MempoolHandle, Policy, TxSource};
-use quarry_node::miner::{GenerateOptions, generate_blocking};
-use quarry_node::node::write_record;
+use quarry_mempool::{MempoolHandle, Policy, TxSource};
+use quarry_miner::{GenerateOptions, generate_blocking};
+use quarry_node::write_record;
 use tempfile::TempDir;
 use test_support::block::{OwnCoin, key, signed, to_us};
 
@@ -97,7 +97,7 @@ pub fn wallet_template() -> &'static Template {
 fn make_old_chain(datadir: &DataDir) -> Vec<Block> {
     let owner = key().public_key().pubkey_hash();
     with_chain(datadir, |chain, time| {
-        let (pool, task) = mempool::spawn(chain.clone(), Policy::default(), time.clock())
+        let (pool, task) = quarry_mempool::spawn(chain.clone(), Policy::default(), time.clock())
             .expect("the mempool starts");
         let mut blocks = vec![ChainSpec::regtest().genesis_block()];
         for height in 1..OLD_BLOCKS {
@@ -153,8 +153,8 @@ fn with_chain<T>(datadir: &DataDir, work: impl FnOnce(&ChainHandle, &SettableClo
         sync_writes: false,
         clock: time.clock(),
     };
-    let (chain, writer) =
-        chain::open(&datadir.database(), ChainSpec::regtest(), options).expect("a new chain");
+    let (chain, writer) = quarry_chain::open(&datadir.database(), ChainSpec::regtest(), options)
+        .expect("a new chain");
     let result = work(&chain, &time);
     chain.stop_blocking();
     drop(chain);

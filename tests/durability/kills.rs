@@ -8,7 +8,7 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use quarry_node::rpc::NodeFile;
+use quarry_rpc::NodeFile;
 use test_support::rng::Rng;
 
 use crate::coverage::{Coverage, Hit, Phase};

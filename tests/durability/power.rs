@@ -14,7 +14,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use quarry_core::primitives::Encode;
-use quarry_node::rpc::NodeFile;
+use quarry_rpc::NodeFile;
 use serde_json::{Value, json};
 use test_support::rng::Rng;
 

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use quarry_node::rpc::NodeFile;
+use quarry_rpc::NodeFile;
 use test_support::harness::{output_of, quarry_under, text_of};
 use test_support::rng::Rng;
 

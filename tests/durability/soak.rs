@@ -22,7 +22,7 @@ use std::thread::{JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::unix_now;
-use quarry_node::rpc::{Client, NodeFile};
+use quarry_rpc::{Client, NodeFile};
 use serde_json::{Value, json};
 use test_support::harness::{TIMEOUT, holds_within, resident_kib};
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use quarry_node::rpc::{Client, ClientError};
+use quarry_rpc::{Client, ClientError};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use test_support::harness::{self, FREE_PORTS, output_of, poll, stdout_of, text_of};

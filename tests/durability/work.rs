@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
-use quarry_node::rpc::{Client, ClientError};
+use quarry_rpc::{Client, ClientError};
 use serde_json::json;
 
 use crate::support::{DataDir, EXTERNAL_ADDRESS, Tip, mine, tip};

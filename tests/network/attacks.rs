@@ -5,8 +5,8 @@
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::identity::Keypair;
 use quarry_core::primitives::Encode;
-use quarry_node::mempool::TxSource;
-use quarry_node::wire::{BlockGossip, Protocol, encode_transaction_batch};
+use quarry_mempool::TxSource;
+use quarry_network::wire::{BlockGossip, Protocol, encode_transaction_batch};
 use test_support::node::{LIMIT, agree, all_hold, holds_within, pay, solve, to_us, until};
 
 use crate::fixture::{Fixture, settle};
@@ -530,7 +530,7 @@ fn withheld_block_is_fetched_from_another_peer() {
             attacker.received(|received| {
                 let mut requests = received.requests.iter();
                 requests.any(|request| {
-                    matches!(request, quarry_node::wire::Request::BlockTransactions(_))
+                    matches!(request, quarry_network::wire::Request::BlockTransactions(_))
                 })
             })
         };

@@ -3,7 +3,7 @@
 
 use libp2p::identity::Keypair;
 use quarry_core::primitives::{Block, Encode};
-use quarry_node::wire::{HintedBlocks, Protocol, Request, Response};
+use quarry_network::wire::{HintedBlocks, Protocol, Request, Response};
 use test_support::node::{LIMIT, Node, agree, pay, until};
 
 use crate::fixture::Fixture;

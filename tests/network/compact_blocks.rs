@@ -6,9 +6,11 @@ use libp2p::identity::Keypair;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{BlockHash, COIN, Encode, Script, Transaction};
-use quarry_node::mempool::TxSource;
-use quarry_node::rpc::Client;
-use quarry_node::wire::{BlockGossip, BlockTransactionsRequest, CompactBlock, Request, Response};
+use quarry_mempool::TxSource;
+use quarry_network::wire::{
+    BlockGossip, BlockTransactionsRequest, CompactBlock, Request, Response,
+};
+use quarry_rpc::Client;
 use serde_json::{Value, json};
 use test_support::block::{signed, to_us};
 use test_support::harness::{self, FREE_PORTS, Process, stdout_of};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use libp2p::identity::Keypair;
 use quarry_core::primitives::Block;
-use quarry_node::network::PeerInfo;
+use quarry_network::PeerInfo;
 use test_support::node::{LIMIT, Node, OwnCoin, agree, holds_within, spec, to_us};
 
 use crate::isolated::{TestEnv, resident};

@@ -11,7 +11,7 @@ use futures::future::join_all;
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::identity::Keypair;
 use quarry_core::consensus::ChainSpec;
-use quarry_node::wire::{Protocol, Request, Response, Status};
+use quarry_network::wire::{Protocol, Request, Response, Status};
 use test_support::node::{LIMIT, Node, agree, spec, until};
 use tokio::time::timeout;
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use libp2p::identity::Keypair;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, Transaction, Txid};
-use quarry_node::mempool::TxSource;
-use quarry_node::wire::{
+use quarry_mempool::TxSource;
+use quarry_network::wire::{
     BlockGossip, CompactBlock, HintedBlocks, MempoolPage, MempoolRequest, Request, Response,
     Status, decode_transaction_batch, encode_transaction_batch,
 };

@@ -10,9 +10,9 @@ use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::identity::Keypair;
 use prost::Message as _;
 use quarry_core::consensus::ChainSpec;
-use quarry_node::mempool::TxSource;
-use quarry_node::network::LinkTimes;
-use quarry_node::wire::{BlockGossip, Request, Response};
+use quarry_mempool::TxSource;
+use quarry_network::LinkTimes;
+use quarry_network::wire::{BlockGossip, Request, Response};
 use test_support::node::{LIMIT, Node, agree, holds_within, pay, spec, until};
 use tokio::net::{TcpListener, TcpStream};
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quarry_node::network::create_network_key;
+use quarry_network::create_network_key;
 use tempfile::TempDir;
 use test_support::node::{Node, agree, spec, until};
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::BlockHash;
-use quarry_node::mempool::TxSource;
-use quarry_node::network::{self, BanTarget, NetworkError, SyncStage};
+use quarry_mempool::TxSource;
+use quarry_network::{BanTarget, NetworkError, SyncStage};
 use test_support::node::{Node, agree, all_hold, holds_within, pay, spec, spend, until};
 
 /// Upper bound on gossip latency, even on a busy machine.
@@ -360,7 +360,7 @@ async fn withheld_bodies_do_not_stop_block_relay() {
 #[tokio::test(flavor = "multi_thread")]
 async fn port_in_use_has_its_own_error() {
     let a = Node::new(&[]).await;
-    let result = network::check_free(a.socket(), false);
+    let result = quarry_network::check_free(a.socket(), false);
     assert!(matches!(result, Err(NetworkError::PortBusy { .. })));
     a.stop().await;
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use libp2p::identity::Keypair;
 use quarry_core::primitives::{BlockHash, Encode, Work};
-use quarry_node::wire::{HeadersRequest, Protocol, Request, Response, Status};
+use quarry_network::wire::{HeadersRequest, Protocol, Request, Response, Status};
 use test_support::node::{LIMIT, Node, agree, holds_within, until};
 
 use crate::fixture::Fixture;

@@ -6,9 +6,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use libp2p::identity::Keypair;
 use quarry_core::primitives::{BlockHeader, Encode, OutPoint, Transaction};
-use quarry_node::mempool::ImportOptions;
-use quarry_node::mempool::{Policy, Saved, TxSource, write_saved};
-use quarry_node::wire::BlockGossip;
+use quarry_mempool::ImportOptions;
+use quarry_mempool::{Policy, Saved, TxSource, write_saved};
+use quarry_network::wire::BlockGossip;
 use test_support::block::{signed, to_us};
 use test_support::node::{Node, OwnCoin, agree, all_hold, holds_within, pay, until};
 

@@ -4,8 +4,8 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use libp2p::identity::Keypair;
 use quarry_core::primitives::unix_now;
-use quarry_node::network::Config;
-use quarry_node::wire::{Request, Response};
+use quarry_network::Config;
+use quarry_network::wire::{Request, Response};
 use serde_json::json;
 use tempfile::TempDir;
 use test_support::harness::skipped;

@@ -3,8 +3,8 @@
 
 use std::cell::RefCell;
 
+use quarry_chain::storage::Store;
 use quarry_core::consensus::ChainSpec;
-use quarry_node::storage::Store;
 
 use crate::support::{Node, eventually};
 

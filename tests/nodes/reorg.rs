@@ -8,8 +8,8 @@ use std::fs::File;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Amount, Block, Encode, PubkeyHash, Script, TxOut};
-use quarry_node::node::write_record;
-use quarry_node::rpc::Client;
+use quarry_node::write_record;
+use quarry_rpc::Client;
 use serde_json::{Value, json};
 use test_support::block;
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use quarry_node::rpc::Client;
+use quarry_rpc::Client;
 use serde_json::Value;
 use tempfile::TempDir;
 use test_support::harness::{self, FREE_PORTS, Process, TIMEOUT, output_of, poll, stdout_of};

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { layOut } from "../../src/node/explorer/assets/shared/tree-layout.js";
+import { layOut } from "../../src/explorer/assets/shared/tree-layout.js";
 import { charts } from "../../src/pages/assets/dashboard/charts.js";
 import { treeScene } from "../../src/pages/assets/dashboard/tree-scene.js";
 import { Log, test, texts, viewOf } from "./support.mjs";

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use quarry_core::primitives::BlockHash;
 
 use super::{BlockIndex, Entry};
-use crate::chain::archive::Archive;
+use crate::archive::Archive;
 use crate::storage::{BlockSummary, BranchState, HeaderRecord, StorageError};
 
 impl Entry {
@@ -25,7 +25,7 @@ impl Entry {
 impl BlockIndex {
     /// Builds the index from `archived` blocks in the archive and all other headers, lowest first.
     /// Call [`BlockIndex::restore_active`] next. Fails with a header that does not fit its parent.
-    pub(in crate::chain) fn load(
+    pub(crate) fn load(
         genesis: BlockHash,
         archive: Archive,
         archived: u32,
@@ -127,7 +127,7 @@ impl BlockIndex {
 
     /// Drops from memory what it can of the lowest `archived` blocks of the active chain, and of the
     /// side branches beside them. No tip change may be in progress.
-    pub(in crate::chain) fn evict(&mut self, archived: u32) -> Result<(), StorageError> {
+    pub(crate) fn evict(&mut self, archived: u32) -> Result<(), StorageError> {
         let both = self.active.iter().zip(&self.best_headers);
         let both = both.take(archived.saturating_sub(self.base) as usize);
         // The highest of them stays, as the start of both chains.

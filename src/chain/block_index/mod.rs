@@ -21,7 +21,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use quarry_core::consensus::{HeaderChain, MEDIAN_TIME_SPAN, ParentContext, median_time};
 use quarry_core::primitives::{BlockHash, BlockHeader, CoinHasher, Work};
-pub(crate) use tips::{ChainTip, TipStatus};
+pub use tips::{ChainTip, TipStatus};
 
 use super::archive::Archive;
 use crate::storage::{ArchivedSides, BodyState, BranchState, HeaderRecord};
@@ -79,7 +79,7 @@ pub struct HeaderInfo {
     /// Whether the block or one of its ancestors is invalid.
     pub is_invalid: bool,
     /// Whether the block is on the active chain.
-    pub(crate) in_active_chain: bool,
+    pub in_active_chain: bool,
     /// Median time past: the median timestamp of this block and its ten predecessors.
     pub median_time_past: u32,
     /// Number of transactions, if the body is stored.

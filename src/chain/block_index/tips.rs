@@ -10,7 +10,7 @@ use crate::storage::{BodyState, BranchState};
 
 /// The status of a chain tip, as in Bitcoin Core's `getchaintips`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum TipStatus {
+pub enum TipStatus {
     /// The tip of the active chain.
     Active,
     /// The branch is fully validated, but another chain has more work or was received first.
@@ -25,13 +25,13 @@ pub(crate) enum TipStatus {
 
 /// The tip of a branch in the block index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ChainTip {
+pub struct ChainTip {
     /// Hash of the branch's last block.
     pub hash: BlockHash,
     /// Height of the branch's last block.
     pub height: u32,
     /// Number of blocks since the fork from the active chain.
-    pub(crate) branch_len: u32,
+    pub branch_len: u32,
     /// Validation status of the branch.
     pub status: TipStatus,
 }
@@ -154,7 +154,7 @@ impl BlockIndex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::testing::TestChain;
+    use crate::testing::TestChain;
 
     /// Walking each tip back to the active chain separately would be quadratic for a long stale
     /// branch with many forks, under a lock that blocks the chain thread.

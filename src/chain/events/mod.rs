@@ -153,27 +153,34 @@ pub enum PeerEvent {
 /// A new block that the node has stored, on the active chain or on a side branch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlockSeen {
-    pub(crate) hash: BlockHash,
-    pub(crate) parent: BlockHash,
-    pub(crate) height: u32,
+    /// The block's hash.
+    pub hash: BlockHash,
+    /// The hash of the block that it builds on.
+    pub parent: BlockHash,
+    /// The block's height on its branch.
+    pub height: u32,
     /// Whether this node mined the block: on its CPU, through Stratum or on demand.
-    pub(crate) mined: bool,
+    pub mined: bool,
     /// When the node first had the whole block, before validation.
-    pub(crate) time: SystemTime,
+    pub time: SystemTime,
 }
 
 /// What `/events` says about a connected block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlockSummary {
-    pub(crate) hash: BlockHash,
-    pub(crate) height: u32,
-    pub(crate) transactions: usize,
+    /// The block's hash.
+    pub hash: BlockHash,
+    /// The block's height.
+    pub height: u32,
+    /// The number of transactions, including the coinbase.
+    pub transactions: usize,
     /// The header's timestamp.
-    pub(crate) time: u32,
+    pub time: u32,
 }
 
 impl BlockSummary {
-    pub(crate) fn new(height: u32, block: &CheckedBlock) -> Self {
+    /// Summarises the block that is connected at `height`.
+    pub fn new(height: u32, block: &CheckedBlock) -> Self {
         Self {
             hash: block.hash(),
             height,
@@ -187,9 +194,9 @@ impl BlockSummary {
 #[derive(Debug, Clone)]
 pub struct Published {
     /// The sequence number.
-    pub(crate) number: u64,
+    pub number: u64,
     /// The system time of the publication.
-    pub(crate) time: SystemTime,
+    pub time: SystemTime,
     /// The event, which all subscribers share.
     pub event: Arc<Event>,
 }
@@ -205,7 +212,7 @@ pub struct Lagged {
 
 /// The event log. Clones share the same log.
 #[derive(Clone, Default)]
-pub(crate) struct EventLog {
+pub struct EventLog {
     ring: Arc<Mutex<Ring>>,
     /// Sequence number of the next event, used to wake subscribers.
     next: watch::Sender<u64>,
@@ -219,7 +226,7 @@ impl EventLog {
     }
 
     /// Appends an event and wakes the subscribers.
-    pub(crate) fn publish(&self, event: Event) {
+    pub fn publish(&self, event: Event) {
         let is_new_tip = matches!(event, Event::Chain(ChainEvent::TipChanged { .. }));
         self.append(|ring| ring.push(event));
         if is_new_tip {
@@ -234,7 +241,7 @@ impl EventLog {
 
     /// Returns a channel that changes with the tip. Unlike a subscription, it does not wake for other
     /// events, and keeps no block in memory.
-    pub(crate) fn tip_changes(&self) -> watch::Receiver<()> {
+    pub fn tip_changes(&self) -> watch::Receiver<()> {
         self.tip_changes.subscribe()
     }
 
@@ -265,11 +272,7 @@ impl EventLog {
     ///
     /// `own` is the publisher's own reader. If it is up to date, it skips the new events, so that a
     /// large batch does not make the publisher lag behind its own events.
-    pub(crate) fn publish_all(
-        &self,
-        events: impl IntoIterator<Item = Event>,
-        own: &mut EventReader,
-    ) {
+    pub fn publish_all(&self, events: impl IntoIterator<Item = Event>, own: &mut EventReader) {
         self.append(|ring| {
             let has_read_all = own.position() == ring.next;
             for event in events {
@@ -282,12 +285,12 @@ impl EventLog {
     }
 
     /// Subscribes to all future events.
-    pub(crate) fn subscribe(&self) -> EventReader {
+    pub fn subscribe(&self) -> EventReader {
         self.subscribe_from(u64::MAX)
     }
 
     /// Subscribes from sequence number `from`, or from the next event if `from` is in the future.
-    pub(crate) fn subscribe_from(&self, from: u64) -> EventReader {
+    pub fn subscribe_from(&self, from: u64) -> EventReader {
         EventReader {
             next: self.ring().add_cursor(from),
             wake: self.next.subscribe(),
@@ -296,7 +299,7 @@ impl EventLog {
     }
 
     /// The sequence number of the next event.
-    pub(crate) fn next_number(&self) -> u64 {
+    pub fn next_number(&self) -> u64 {
         self.ring().next
     }
 }
@@ -324,17 +327,17 @@ impl EventReader {
     }
 
     /// Returns the next event, if it has been published.
-    pub(crate) fn try_next(&mut self) -> Option<Result<Published, Lagged>> {
+    pub fn try_next(&mut self) -> Option<Result<Published, Lagged>> {
         self.log.ring().read(&self.next)
     }
 
     /// The sequence number of the next event that this reader returns.
-    pub(crate) fn position(&self) -> u64 {
+    pub fn position(&self) -> u64 {
         self.next.load(Ordering::Relaxed)
     }
 
     /// Waits until there is an event to read.
-    pub(crate) async fn readable(&mut self) {
+    pub async fn readable(&mut self) {
         // Mark before checking, so that an event published in between still wakes the wait below.
         self.wake.mark_unchanged();
         while self.position() == self.log.next_number() {

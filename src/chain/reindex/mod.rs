@@ -67,13 +67,13 @@ pub struct Reindexed {
 
 impl Reindexed {
     /// Whether the source contained no blocks.
-    pub(crate) fn source_was_empty(&self) -> bool {
+    pub fn source_was_empty(&self) -> bool {
         self.blocks == 0 && self.old_height.is_none()
     }
 
     /// Whether all stored blocks were recovered and the new chain is at least as high as the old
     /// one.
-    pub(crate) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         let all_recovered = self.damaged == 0 && self.above_gap == 0 && self.unreadable == 0;
         all_recovered && self.old_height.is_none_or(|old| old <= self.stats.height)
     }
@@ -90,7 +90,7 @@ pub enum Outcome {
 
 /// Progress callback. Receives the number of blocks done and the total, and returns `false` to
 /// cancel.
-pub(crate) type Progress<'p> = dyn FnMut(u64, u64) -> bool + 'p;
+pub type Progress<'p> = dyn FnMut(u64, u64) -> bool + 'p;
 
 /// A reindex failure, by the database that caused it.
 #[derive(Debug, thiserror::Error)]

@@ -119,7 +119,6 @@ impl DerivedDb {
     }
 
     /// Writes a value without adding a checksum, for corruption tests.
-    #[cfg(test)]
     pub(crate) fn put_raw(&self, key: &[u8], entry: &[u8]) {
         self.db.put(key, entry).unwrap();
     }
@@ -127,7 +126,7 @@ impl DerivedDb {
 
 /// Changes that are written atomically.
 #[derive(Default)]
-pub(crate) struct DerivedBatch {
+pub struct DerivedBatch {
     batch: WriteBatch,
     buffer: Vec<u8>,
 }

@@ -124,7 +124,7 @@ const DISK_FAILURES: [(&str, &str); 5] = [
 
 /// Whether an error message contains an OS disk error (full, over quota, read-only, I/O error or no
 /// file descriptor). The database itself may then be intact.
-pub(crate) fn mentions_disk_failure(error: &str) -> bool {
+pub fn mentions_disk_failure(error: &str) -> bool {
     DISK_FAILURES.iter().any(|(name, _)| error.contains(name))
 }
 

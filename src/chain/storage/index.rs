@@ -47,51 +47,64 @@ const ADDRESS_TEXT: &[u8] = b"n";
 
 /// The position of a transaction in a block of any branch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct TxPosition {
-    pub(crate) block: BlockHash,
-    pub(crate) height: u32,
-    pub(crate) index: u32,
+pub struct TxPosition {
+    /// The block that has the transaction.
+    pub block: BlockHash,
+    /// The height of that block.
+    pub height: u32,
+    /// The index in that block, which is 0 for the coinbase.
+    pub index: u32,
 }
 
 /// Sums over an address's transactions. Values are in satoshis, and exceed `MAX_MONEY` if the same
 /// coins pass through the address often enough. The field names are those of the Esplora API.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct AddressTotals {
-    pub(crate) funded_txo_count: u64,
-    pub(crate) funded_txo_sum: u128,
-    pub(crate) spent_txo_count: u64,
-    pub(crate) spent_txo_sum: u128,
-    pub(crate) tx_count: u64,
+pub struct AddressTotals {
+    /// The number of outputs that pay the address.
+    pub funded_txo_count: u64,
+    /// Their value in satoshis.
+    pub funded_txo_sum: u128,
+    /// The number of the address's outputs that are spent.
+    pub spent_txo_count: u64,
+    /// Their value in satoshis.
+    pub spent_txo_sum: u128,
+    /// The number of transactions that pay or spend from the address.
+    pub tx_count: u64,
 }
 
 /// One transaction in an address's history.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct AddressEntry {
-    pub(crate) txid: Txid,
-    pub(crate) position: TxPosition,
+pub struct AddressEntry {
+    /// The transaction's ID.
+    pub txid: Txid,
+    /// Where the chain has the transaction.
+    pub position: TxPosition,
     /// The totals of the branch up to and including this transaction.
-    pub(crate) totals: AddressTotals,
+    pub totals: AddressTotals,
 }
 
 /// A transaction of an indexed block.
 #[derive(Debug, Clone)]
-pub(crate) struct IndexedTx {
-    pub(crate) tx: Transaction,
+pub struct IndexedTx {
+    /// The transaction itself.
+    pub tx: Transaction,
     /// The output that each input spends. Empty for a coinbase, and for a transaction that was
     /// indexed only on a side branch, where blocks have no undo data.
-    pub(crate) spent: Vec<TxOut>,
+    pub spent: Vec<TxOut>,
 }
 
 /// The first or the last bytes of a hash, in display order.
 #[derive(Debug, Clone)]
-pub(crate) enum HashPart {
+pub enum HashPart {
+    /// The bytes with which the hash starts.
     Head(Vec<u8>),
+    /// The bytes with which the hash ends.
     Tail(Vec<u8>),
 }
 
 impl HashPart {
     /// Whether a txid has these bytes, which is much cheaper to find out than its digits.
-    pub(crate) fn is_in(&self, txid: &Txid) -> bool {
+    pub fn is_in(&self, txid: &Txid) -> bool {
         let stored = txid.as_bytes().iter();
         match self {
             Self::Head(head) => stored.rev().take(head.len()).eq(head),
@@ -101,14 +114,14 @@ impl HashPart {
 }
 
 /// The explorer's index.
-pub(crate) struct IndexStore {
+pub struct IndexStore {
     db: DerivedDb,
 }
 
 impl IndexStore {
     /// Opens or creates the index in `dir`, or in memory. An index that is unreadable, has another
     /// format or belongs to another network is replaced by an empty one.
-    pub(crate) fn open(dir: Option<&Path>, id: &ChainId) -> Result<Self, StorageError> {
+    pub fn open(dir: Option<&Path>, id: &ChainId) -> Result<Self, StorageError> {
         match (Self::open_as_is(dir, id), dir) {
             (Err(StorageError::Database(_) | StorageError::Damaged { .. }), Some(dir)) => {
                 Self::delete(dir)?;
@@ -132,7 +145,7 @@ impl IndexStore {
     }
 
     /// Deletes the closed index in `dir`.
-    pub(crate) fn delete(dir: &Path) -> Result<(), StorageError> {
+    pub fn delete(dir: &Path) -> Result<(), StorageError> {
         match std::fs::remove_dir_all(dir) {
             Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
                 Err(StorageError::io(dir, &source))
@@ -142,29 +155,29 @@ impl IndexStore {
     }
 
     /// Whether a read or write has found corruption. The index must then be deleted and rebuilt.
-    pub(crate) fn is_corrupt(&self) -> bool {
+    pub fn is_corrupt(&self) -> bool {
         self.db.is_corrupt()
     }
 
     /// Writes a batch atomically. It is not fsynced, because the chain can supply it again.
-    pub(crate) fn commit(&self, batch: IndexBatch) -> Result<(), StorageError> {
+    pub fn commit(&self, batch: IndexBatch) -> Result<(), StorageError> {
         self.db.commit(batch.0)
     }
 
     /// Whether the transactions of a block are indexed.
-    pub(crate) fn has_block(&self, hash: &BlockHash) -> Result<bool, StorageError> {
+    pub fn has_block(&self, hash: &BlockHash) -> Result<bool, StorageError> {
         let key = [BLOCK, &reversed(hash.as_bytes())].concat();
         Ok(self.db.get(&key, |_| Ok(()))?.is_some())
     }
 
     /// Whether a block and all its ancestors are fully indexed.
-    pub(crate) fn has_chain(&self, hash: &BlockHash) -> Result<bool, StorageError> {
+    pub fn has_chain(&self, hash: &BlockHash) -> Result<bool, StorageError> {
         let key = [CONNECTED, hash.as_bytes()].concat();
         Ok(self.db.get(&key, |_| Ok(()))?.is_some())
     }
 
     /// Reads a transaction of any indexed block.
-    pub(crate) fn transaction(&self, txid: &Txid) -> Result<Option<IndexedTx>, StorageError> {
+    pub fn transaction(&self, txid: &Txid) -> Result<Option<IndexedTx>, StorageError> {
         self.db
             .get(&[TRANSACTION, txid.as_bytes()].concat(), |reader| {
                 let tx = Transaction::decode(reader)?;
@@ -177,7 +190,7 @@ impl IndexStore {
     }
 
     /// Returns a transaction's position in each block that contains it.
-    pub(crate) fn positions(&self, txid: &Txid) -> Result<Vec<TxPosition>, StorageError> {
+    pub fn positions(&self, txid: &Txid) -> Result<Vec<TxPosition>, StorageError> {
         let prefix = [POSITION, &reversed(txid.as_bytes())].concat();
         self.with_prefix(prefix, |key, value| {
             key.take(32)?;
@@ -191,7 +204,7 @@ impl IndexStore {
     }
 
     /// Returns the transactions of all branches that spend an output, each with its input index.
-    pub(crate) fn spenders(&self, outpoint: &OutPoint) -> Result<Vec<(Txid, u32)>, StorageError> {
+    pub fn spenders(&self, outpoint: &OutPoint) -> Result<Vec<(Txid, u32)>, StorageError> {
         let outpoint = keys::outpoint(outpoint);
         self.with_prefix([SPEND, &outpoint].concat(), |key, value| {
             key.take(outpoint.len())?;
@@ -202,7 +215,7 @@ impl IndexStore {
 
     /// Iterates over an address's transactions on all branches, newest first, from the last one
     /// before `(height, index in block)`.
-    pub(crate) fn history(
+    pub fn history(
         &self,
         owner: &PubkeyHash,
         (height, index): (u32, u32),
@@ -235,12 +248,12 @@ impl IndexStore {
     }
 
     /// Returns the key hash of the P2PKH script that has the given SHA-256.
-    pub(crate) fn script_owner(&self, hash: &[u8; 32]) -> Result<Option<PubkeyHash>, StorageError> {
+    pub fn script_owner(&self, hash: &[u8; 32]) -> Result<Option<PubkeyHash>, StorageError> {
         self.db.get(&[SCRIPT_HASH, hash].concat(), key_hash)
     }
 
     /// Iterates over the addresses whose text starts with `prefix`, in order.
-    pub(crate) fn addresses(
+    pub fn addresses(
         &self,
         prefix: &str,
     ) -> impl Iterator<Item = Result<PubkeyHash, StorageError>> + use<'_> {
@@ -249,7 +262,7 @@ impl IndexStore {
     }
 
     /// Returns up to `count` hashes of indexed blocks that are displayed with `head` at the start.
-    pub(crate) fn hashes_starting_with(
+    pub fn hashes_starting_with(
         &self,
         head: &[u8],
         count: usize,
@@ -261,11 +274,7 @@ impl IndexStore {
     }
 
     /// Returns up to `count` IDs of indexed transactions that are displayed with `part`.
-    pub(crate) fn txids_with(
-        &self,
-        part: &HashPart,
-        count: usize,
-    ) -> Result<Vec<Txid>, StorageError> {
+    pub fn txids_with(&self, part: &HashPart, count: usize) -> Result<Vec<Txid>, StorageError> {
         let prefix = match part {
             HashPart::Head(head) => [POSITION, head].concat(),
             HashPart::Tail(tail) => TRANSACTION
@@ -300,8 +309,8 @@ impl IndexStore {
     }
 
     /// Replaces a stored transaction with garbage, for corruption tests.
-    #[cfg(test)]
-    pub(crate) fn corrupt_transaction(&self, txid: &Txid) {
+    #[doc(hidden)]
+    pub fn corrupt_transaction(&self, txid: &Txid) {
         let key = [TRANSACTION, txid.as_bytes()].concat();
         self.db.put_raw(&key, b"garbage");
     }
@@ -309,22 +318,22 @@ impl IndexStore {
 
 /// The entries of one block, which [`IndexStore::commit`] writes atomically.
 #[derive(Default)]
-pub(crate) struct IndexBatch(DerivedBatch);
+pub struct IndexBatch(DerivedBatch);
 
 impl IndexBatch {
     /// Records that the transactions of a block are indexed.
-    pub(crate) fn put_block(&mut self, hash: &BlockHash) {
+    pub fn put_block(&mut self, hash: &BlockHash) {
         self.0
             .put(&[BLOCK, &reversed(hash.as_bytes())].concat(), &[]);
     }
 
     /// Records that a block and all its ancestors are fully indexed.
-    pub(crate) fn put_chain(&mut self, hash: &BlockHash) {
+    pub fn put_chain(&mut self, hash: &BlockHash) {
         self.0.put(&[CONNECTED, hash.as_bytes()].concat(), &[]);
     }
 
     /// Stores a transaction with the outputs that it spends, and records it as their spender.
-    pub(crate) fn put_transaction(&mut self, txid: &Txid, tx: &Transaction, spent: &[TxOut]) {
+    pub fn put_transaction(&mut self, txid: &Txid, tx: &Transaction, spent: &[TxOut]) {
         let mut value = tx.to_bytes();
         for output in spent {
             output.encode(&mut value);
@@ -341,14 +350,14 @@ impl IndexBatch {
     }
 
     /// Records that a block contains a transaction.
-    pub(crate) fn put_position(&mut self, txid: &Txid, at: &TxPosition) {
+    pub fn put_position(&mut self, txid: &Txid, at: &TxPosition) {
         let key = [POSITION, &reversed(txid.as_bytes()), at.block.as_bytes()].concat();
         let value = [at.height.to_le_bytes(), at.index.to_le_bytes()];
         self.0.put(&key, value.as_flattened());
     }
 
     /// Adds a transaction to an address's history.
-    pub(crate) fn put_history(&mut self, owner: &PubkeyHash, entry: &AddressEntry) {
+    pub fn put_history(&mut self, owner: &PubkeyHash, entry: &AddressEntry) {
         let at = &entry.position;
         let position = keys::address_history(owner, at.height, at.index);
         let key = [HISTORY, &position, at.block.as_bytes()].concat();
@@ -365,7 +374,7 @@ impl IndexBatch {
     }
 
     /// Makes an address findable by its script hash and by the start of its text.
-    pub(crate) fn put_address(&mut self, owner: &PubkeyHash, text: &str) {
+    pub fn put_address(&mut self, owner: &PubkeyHash, text: &str) {
         let script_hash = sha256(Script::p2pkh(owner).as_bytes());
         self.0
             .put(&[SCRIPT_HASH, &script_hash].concat(), owner.as_bytes());

@@ -45,20 +45,18 @@ mod table;
 mod tests;
 
 pub(crate) use batch::Batch;
-pub(crate) use derived::DerivedBatch;
+pub use derived::DerivedBatch;
 pub use descriptors::raise_fd_limit;
-pub use error::StorageError;
-pub(crate) use error::mentions_disk_failure;
-pub(crate) use index::{
+pub use error::{StorageError, mentions_disk_failure};
+pub use index::{
     AddressEntry, AddressTotals, HashPart, IndexBatch, IndexStore, IndexedTx, TxPosition,
 };
-pub(crate) use location::{network_path, path_by_id};
-#[cfg(test)]
-pub(crate) use options::clear_block_cache;
+pub use location::{network_path, path_by_id};
+pub use options::clear_block_cache;
 pub(crate) use records::{ArchivedSides, BlockSummary, BranchState, ListedHeader, SideSummary};
 pub use records::{BodyState, HeaderRecord};
 pub(crate) use store::{
-    Difference, HistoryEntry, SCHEMA_VERSION, Scan, StoredBlock, UPGRADABLE_SCHEMA, destroy,
+    Difference, HistoryEntry, SCHEMA_VERSION, Scan, StoredBlock, UPGRADABLE_SCHEMA,
 };
-pub use store::{Durability, Store};
-pub(crate) use table::{AnyTable, Order, Table, TableDb};
+pub use store::{Durability, Store, destroy};
+pub use table::{AnyTable, Order, Table, TableDb};

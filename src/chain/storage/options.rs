@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use quarry_core::util::caches;
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, DBRecoveryMode,
-    LruCacheOptions, Options, WriteBufferManager,
+    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompactionStyle, DBCompressionType,
+    DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME, LruCacheOptions, Options, WriteBufferManager,
 };
 
 use super::keys::column;
@@ -138,7 +138,7 @@ fn max_open_files() -> i32 {
 }
 
 /// Options for one column family.
-pub(super) fn column_options(name: &str) -> Options {
+fn column_options(name: &str) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(&shared_cache());
     table.set_cache_index_and_filter_blocks(true);
@@ -164,6 +164,22 @@ pub(super) fn column_options(name: &str) -> Options {
     options.set_level_zero_slowdown_writes_trigger(L0_SLOWDOWN_TRIGGER);
     options.set_level_zero_stop_writes_trigger(L0_STOP_TRIGGER);
     options
+}
+
+/// All column families of the chain database, with their options.
+pub(super) fn column_descriptors() -> Vec<ColumnFamilyDescriptor> {
+    let mut descriptors: Vec<_> = column::ALL
+        .iter()
+        .map(|name| ColumnFamilyDescriptor::new(*name, column_options(name)))
+        .collect();
+    // RocksDB demands this one, which stays empty. Its options are stored too.
+    let mut unused = Options::default();
+    unused.set_compression_type(COMPRESSION);
+    descriptors.push(ColumnFamilyDescriptor::new(
+        DEFAULT_COLUMN_FAMILY_NAME,
+        unused,
+    ));
+    descriptors
 }
 
 /// Options for the explorer's index.
@@ -209,8 +225,8 @@ pub(super) fn shared_cache() -> Cache {
 }
 
 /// Empties the block cache, so that a test reads the files that it has damaged.
-#[cfg(test)]
-pub(crate) fn clear_block_cache() {
+#[doc(hidden)]
+pub fn clear_block_cache() {
     shared_cache().set_capacity(0);
     shared_cache().set_capacity(BLOCK_CACHE_BYTES);
 }
@@ -222,18 +238,14 @@ mod tests {
     #[test]
     fn no_column_family_is_compressed() {
         let dir = tempfile::tempdir().unwrap();
-        let columns = column::ALL.map(|name| (name, column_options(name)));
-        let columns = columns.into_iter().chain([("index", index_options())]);
-        drop(rocksdb::DB::open_cf_with_opts(&database_options(), &dir, columns).unwrap());
+        let mut columns = column_descriptors();
+        columns.push(ColumnFamilyDescriptor::new("index", index_options()));
+        drop(rocksdb::DB::open_cf_descriptors(&database_options(), &dir, columns).unwrap());
         let log = std::fs::read_to_string(dir.path().join("LOG")).unwrap();
         let mut settings = log
             .lines()
             .filter(|line| line.contains("Options.compression: "));
-        // The first is the default column family, which stays empty.
-        assert!(
-            settings.next().is_some() && settings.clone().count() > 0,
-            "{log}"
-        );
+        assert_eq!(settings.clone().count(), column::ALL.len() + 2, "{log}");
         assert!(
             settings.all(|line| line.ends_with("NoCompression")),
             "{log}"

@@ -23,7 +23,7 @@ use super::options::table_options;
 /// Reading a table cannot fail. Instead, an unreadable row counts as absent, and the owner must
 /// check [`TableDb::failure`] before it acts on what it has read.
 #[derive(Clone)]
-pub(crate) struct TableDb(Arc<AssertUnwindSafe<Shared>>);
+pub struct TableDb(Arc<AssertUnwindSafe<Shared>>);
 
 struct Shared {
     db: DerivedDb,
@@ -38,14 +38,15 @@ impl fmt::Debug for TableDb {
 
 impl TableDb {
     /// Opens or creates the database in `dir`. Fails if it was created with another `identity`.
-    pub(crate) fn open(dir: &Path, identity: &[u8]) -> Result<Self, StorageError> {
+    pub fn open(dir: &Path, identity: &[u8]) -> Result<Self, StorageError> {
         Ok(Self(Arc::new(AssertUnwindSafe(Shared {
             db: DerivedDb::open(dir, &table_options(), identity)?,
             failure: OnceLock::new(),
         }))))
     }
 
-    pub(crate) fn commit(&self, batch: DerivedBatch) -> Result<(), StorageError> {
+    /// Writes the batch atomically.
+    pub fn commit(&self, batch: DerivedBatch) -> Result<(), StorageError> {
         let written = self.0.db.commit(batch);
         // A compaction reports corruption through the next write.
         if let Err(error) = &written
@@ -57,7 +58,7 @@ impl TableDb {
     }
 
     /// The first error that has shown the database to be unreadable.
-    pub(crate) fn failure(&self) -> Option<&str> {
+    pub fn failure(&self) -> Option<&str> {
         self.0.failure.get().map(String::as_str)
     }
 
@@ -72,14 +73,16 @@ impl TableDb {
 
 /// The order in which a range of keys is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Order {
+pub enum Order {
+    /// The lowest key comes first.
     Ascending,
+    /// The highest key comes first.
     Descending,
 }
 
 impl Order {
     /// Merges two sequences whose keys are in this order.
-    pub(crate) fn merge<K: Ord, V>(
+    pub fn merge<K: Ord, V>(
         self,
         one: impl Iterator<Item = (K, V)>,
         other: impl Iterator<Item = (K, V)>,
@@ -93,7 +96,7 @@ impl Order {
 /// An ordered map with keys of `N` bytes. `TAG` is the prefix of its keys in the database, and must
 /// be an upper-case letter.
 #[derive(Debug, Clone)]
-pub(crate) struct Table<const TAG: u8, const N: usize, V> {
+pub struct Table<const TAG: u8, const N: usize, V> {
     /// The rows that differ from the database. `None` hides a row of the database.
     changes: BTreeMap<[u8; N], Option<V>>,
     db: Option<TableDb>,
@@ -110,7 +113,7 @@ impl<const TAG: u8, const N: usize, V> Default for Table<TAG, N, V> {
 
 impl<const TAG: u8, const N: usize, V: Clone + DeserializeOwned> Table<TAG, N, V> {
     /// Returns a row, which is borrowed if it is in memory.
-    pub(crate) fn get(&self, key: &[u8; N]) -> Option<Cow<'_, V>> {
+    pub fn get(&self, key: &[u8; N]) -> Option<Cow<'_, V>> {
         if let Some(change) = self.changes.get(key) {
             return change.as_ref().map(Cow::Borrowed);
         }
@@ -121,11 +124,13 @@ impl<const TAG: u8, const N: usize, V: Clone + DeserializeOwned> Table<TAG, N, V
         db.checked(db.checked(row)??).map(Cow::Owned)
     }
 
-    pub(crate) fn insert(&mut self, key: [u8; N], value: V) {
+    /// Adds or replaces a row. The change stays in memory until the table is committed.
+    pub fn insert(&mut self, key: [u8; N], value: V) {
         self.changes.insert(key, Some(value));
     }
 
-    pub(crate) fn remove(&mut self, key: [u8; N]) {
+    /// Removes a row. The change stays in memory until the table is committed.
+    pub fn remove(&mut self, key: [u8; N]) {
         match self.db {
             Some(_) => self.changes.insert(key, None),
             None => self.changes.remove(&key),
@@ -133,7 +138,7 @@ impl<const TAG: u8, const N: usize, V: Clone + DeserializeOwned> Table<TAG, N, V
     }
 
     /// Iterates over the rows within `keys`, which must not be an empty range.
-    pub(crate) fn range(
+    pub fn range(
         &self,
         keys: RangeInclusive<[u8; N]>,
         order: Order,
@@ -167,7 +172,7 @@ impl<const TAG: u8, const N: usize, V: Clone + DeserializeOwned> Table<TAG, N, V
 }
 
 /// What the owner of several tables does with all of them at once.
-pub(crate) trait AnyTable {
+pub trait AnyTable {
     /// The number of rows in memory.
     fn changes(&self) -> usize;
     /// Adds the rows in memory to a batch.

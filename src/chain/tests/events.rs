@@ -2,9 +2,9 @@
 
 use quarry_core::primitives::{COIN, OutPoint, Txid};
 
-use crate::chain::PreparedBlock;
-use crate::chain::testing::{TestChain, pay};
+use crate::PreparedBlock;
 use crate::events::{ChainEvent, Event, EventReader};
+use crate::testing::{TestChain, pay};
 
 /// Returns the unread announcements and tip changes.
 fn unread(events: &mut EventReader) -> Vec<String> {

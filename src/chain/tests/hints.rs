@@ -5,8 +5,6 @@ use quarry_core::keys::Hint;
 use quarry_core::primitives::{OutPoint, Transaction};
 
 use super::*;
-use crate::mempool::TxSource;
-use crate::mempool::testing::Running;
 
 /// Input counts of the transactions in each spending block. The largest is split between threads.
 const SHAPES: [&[usize]; 5] = [&[1], &[2, 1, 20], &[1, 1], &[3], &[1, 2, 1]];
@@ -191,31 +189,6 @@ fn first_invalid_input_is_reported_whatever_the_hints() {
             assert_eq!(tip(&chain), parent);
             assert_eq!(chain.reader().hints(&invalid.hash()).unwrap(), None);
         }
-    }
-}
-
-/// The mempool has verified either all of a block's transactions or only the middle one. The hints
-/// offered for those are wrong, so the stored ones can only come from the mempool.
-#[test]
-fn transactions_verified_by_the_mempool_keep_their_hints() {
-    let source = Source::new();
-    let at = source.blocks.len() - 1;
-    let block = &source.blocks[at];
-    for (known, inputs) in [(1..4, 0..4), (2..3, 1..3)] {
-        let chain = source.follower(at);
-        let mempool = Running::over(&chain);
-        let transactions = block.transactions[known].to_vec();
-        let from = TxSource::Peer("a peer".into());
-        let results = mempool.handle().submit_many_blocking(transactions, from);
-        assert!(results.iter().all(Result::is_ok), "{results:?}");
-        let mut offered = source.hints[at].clone();
-        offered[inputs.start * Hint::LEN..inputs.end * Hint::LEN].fill(7);
-        let peer = HintSource::default();
-        send(&chain, false, block, &offered, &peer)
-            .wait_blocking()
-            .unwrap();
-        assert!(!peer.has_failed(), "cached inputs are not verified again");
-        assert_eq!(stored_hints(&chain, &source.blocks), source.hints);
     }
 }
 

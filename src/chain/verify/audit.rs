@@ -12,8 +12,8 @@ use quarry_core::primitives::{
 
 use super::column_digest::{ColumnDigest, address_coin_entry, history_entry};
 use super::startup::body_matches_header;
-use crate::chain::connect::touched_addresses;
-use crate::chain::reader::ChainReader;
+use crate::connect::touched_addresses;
+use crate::reader::ChainReader;
 use crate::storage::{BodyState, HeaderRecord, StorageError, Store};
 
 /// Maximum number of inconsistencies reported in detail.

@@ -11,7 +11,7 @@ use quarry_core::consensus::RuleError;
 use quarry_core::primitives::{Block, BlockHash, Coin, Encode, OutPoint, coins_of};
 
 use super::startup::body_matches_header;
-use crate::chain::block_index::BlockIndex;
+use crate::block_index::BlockIndex;
 use crate::storage::{StorageError, Store};
 
 /// Maximum bytes of block bodies read per failed block, across all its inputs. The miner of an

@@ -6,9 +6,9 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::CoinStats;
 
 use super::startup::{check_links, check_tip};
-use crate::chain::error::ChainError;
-use crate::chain::writer::to_chain_error;
+use crate::error::ChainError;
 use crate::storage::{SCHEMA_VERSION, Scan, StorageError, Store, UPGRADABLE_SCHEMA};
+use crate::writer::to_chain_error;
 
 /// The findings of [`inspect`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,20 +17,20 @@ pub struct Inspection {
     pub stats: Option<CoinStats>,
     /// The error from the failed consistency check (database metadata, header links or the tip's
     /// records), or `None` if all checks passed.
-    pub(crate) contradiction: Option<String>,
+    pub contradiction: Option<String>,
     /// The scan result for each column family that was scanned.
     pub columns: Vec<(&'static str, Scan)>,
 }
 
 impl Inspection {
     /// The column families that are partly unreadable.
-    pub(crate) fn unreadable(&self) -> impl Iterator<Item = &(&'static str, Scan)> {
+    pub fn unreadable(&self) -> impl Iterator<Item = &(&'static str, Scan)> {
         self.columns.iter().filter(|(_, scan)| scan.unreadable > 0)
     }
 
     /// The fully readable column families whose entry count disagrees with the UTXO set statistics,
     /// as `(name, found, expected)`. Checksums cannot detect a lost entry.
-    pub(crate) fn miscounted(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
+    pub fn miscounted(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
         self.columns.iter().filter_map(|(column, scan)| {
             let stats = self.stats?;
             let expected = match *column {
@@ -95,7 +95,7 @@ pub fn inspect(
 ///
 /// # Errors
 /// Fails if the database cannot be opened or has no chain spec.
-pub(crate) fn stored_spec(path: &Path) -> Result<String, ChainError> {
+pub fn stored_spec(path: &Path) -> Result<String, ChainError> {
     let identity = Store::open_read_only(path)?.identity()?;
     identity
         .spec

@@ -17,6 +17,5 @@ pub(super) mod startup;
 
 pub use audit::Audit;
 pub(super) use corruption_check::check_local_corruption;
-pub use inspect::inspect;
-pub(crate) use inspect::stored_spec;
-pub(crate) use revalidate::Revalidation;
+pub use inspect::{inspect, stored_spec};
+pub use revalidate::Revalidation;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use quarry_core::primitives::{BlockHash, CoinStats};
 
-use crate::chain::error::ChainError;
-use crate::chain::reader::ChainReader;
-use crate::chain::reindex::{Blocks, Outcome, Progress, rebuild};
+use crate::error::ChainError;
+use crate::reader::ChainReader;
+use crate::reindex::{Blocks, Outcome, Progress, rebuild};
 use crate::storage::{Difference, Store};
 
 /// Maximum number of differences reported in detail.
@@ -48,7 +48,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or written.
-    pub(crate) fn revalidate(
+    pub fn revalidate(
         &self,
         scratch: &Path,
         progress: &mut Progress<'_>,

@@ -5,8 +5,8 @@
 
 use quarry_core::primitives::{Block, BlockHash, CoinStats, coins_of};
 
-use crate::chain::connect::touched_addresses;
-use crate::chain::error::ChainError;
+use crate::connect::touched_addresses;
+use crate::error::ChainError;
 use crate::storage::{BodyState, StorageError, Store, UPGRADABLE_SCHEMA};
 
 type Check = Result<(), ChainError>;

@@ -35,9 +35,9 @@ pub(crate) use network::{NetworkArgs, NetworkCommand};
 pub(crate) use normalise::{check_utf8, print_error};
 use quarry_core::primitives::{Amount, Txid};
 use quarry_core::util::input::{clean, seconds};
-use quarry_node::miner::ThreadCount;
-use quarry_node::network::Invitation;
-use quarry_node::node::{LogFormat, NodeSettings, chain_choice};
+use quarry_miner::ThreadCount;
+use quarry_network::Invitation;
+use quarry_node::{LogFormat, NodeSettings, chain_choice};
 pub(crate) use replica::ReplicaArgs;
 pub(crate) use send::{ConsolidateArgs, SendArgs};
 

@@ -10,7 +10,7 @@ use clap::builder::RangedU64ValueParser;
 use quarry_core::util::units::parse_duration;
 use quarry_lab::directory::ClassName;
 use quarry_lab::nodes::Target;
-use quarry_node::node::ListenAt;
+use quarry_node::ListenAt;
 use quarry_sim::model::action::Speed;
 use quarry_sim::model::limits::MAX_SIMULATED_NODES;
 use quarry_sim::model::topology::Topology;

@@ -9,7 +9,7 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::error::{ContextValue, ErrorKind};
 use clap::{Arg, Command, Error, ValueHint};
 use quarry_core::util::input::{clean, escape_controls, expand_home};
-use quarry_node::wallet::wallet_file;
+use quarry_wallet::wallet_file;
 
 /// Makes `command` and its subcommands clean their variables and check their paths.
 pub(super) fn values(command: Command) -> Command {

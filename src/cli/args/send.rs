@@ -4,7 +4,7 @@ use std::num::{NonZeroU32, NonZeroU64};
 
 use quarry_core::primitives::Amount;
 use quarry_core::util::input;
-use quarry_node::wallet::FeeRate;
+use quarry_wallet::FeeRate;
 
 /// Parsed as an amount, a rate of 1 sat/kvB reads as this many satoshis.
 const PARSED_PER_SAT_KVB: u64 = 100_000;
@@ -28,7 +28,7 @@ pub(crate) struct SendArgs {
     #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "1", value_parser = super::one_or_more::<NonZeroU32>)]
     pub(crate) wait: Option<NonZeroU32>,
     /// Pay only once for this ID, such as an order number; a repeat prints the first receipt
-    #[arg(long, value_name = "ID", value_parser = quarry_node::node::check_payment_id)]
+    #[arg(long, value_name = "ID", value_parser = quarry_node::check_payment_id)]
     pub(crate) id: Option<String>,
 }
 

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command, Error};
-use quarry_node::rpc::openrpc;
+use quarry_rpc::openrpc;
 
 /// The subcommand of `network heal`. At the top level, clap would accept it as a prefix of
 /// `health`.

@@ -3,8 +3,8 @@
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::Amount;
-use quarry_node::rpc::results::{GetAddressBalance, GetWalletBalance};
-use quarry_node::wallet::{Wallet, coinbase_confirmations};
+use quarry_rpc::results::{GetAddressBalance, GetWalletBalance};
+use quarry_wallet::{Wallet, coinbase_confirmations};
 use serde_json::json;
 
 use super::download;

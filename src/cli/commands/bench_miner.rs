@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quarry_core::util::format;
-use quarry_node::miner::{Kernel, KernelSpeed, ThreadCount, TimeBase, measure_kernels};
+use quarry_miner::{Kernel, KernelSpeed, ThreadCount, TimeBase, measure_kernels};
 use serde_json::json;
 
 use crate::cli::args::BenchMinerArgs;

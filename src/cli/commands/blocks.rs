@@ -5,14 +5,12 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Seek, SeekFrom};
 use std::path::Path;
 
+use quarry_chain::PreparedBlock;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::{AtomicFile, Readers};
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, HEADER_LEN};
-use quarry_node::chain::PreparedBlock;
-use quarry_node::node::{
-    BlockFileReader, PendingBlock, Submitted, XorKey, write_record, xor_key_beside,
-};
-use quarry_node::rpc::Client;
+use quarry_node::{BlockFileReader, PendingBlock, Submitted, XorKey, write_record, xor_key_beside};
+use quarry_rpc::Client;
 use serde_json::json;
 
 use crate::cli::args::{ExportArgs, ImportArgs};

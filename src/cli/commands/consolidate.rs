@@ -2,7 +2,7 @@
 
 use quarry_core::primitives::{Amount, Txid};
 use quarry_core::util::format::count;
-use quarry_node::rpc::results::MergeOutputs;
+use quarry_rpc::results::MergeOutputs;
 use serde_json::{Value, json};
 
 use super::download;

@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::{Readers, write_atomic};
-use quarry_node::node::DataDir;
+use quarry_node::DataDir;
 
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};

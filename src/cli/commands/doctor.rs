@@ -1,7 +1,7 @@
 //! The `doctor` command.
 
-use quarry_node::node::{self, DataDir, DoctorReport, Level, NodeSettings, PlannedStart};
-use quarry_node::wallet::{meant_name, wallet_file};
+use quarry_node::{DataDir, DoctorReport, Level, NodeSettings, PlannedStart};
+use quarry_wallet::{meant_name, wallet_file};
 use serde_json::{Map, Value, json};
 
 use super::up::{Plan, check_flags};
@@ -42,7 +42,7 @@ pub(super) fn run(global: &GlobalArgs, args: &DoctorArgs) -> CliResult {
         }
         Err(error) => start.refusal = Some(error.to_string()),
     }
-    let mut report = node::examine(
+    let mut report = quarry_node::examine(
         &datadir,
         choice.as_deref(),
         wallet,
@@ -131,7 +131,7 @@ fn format_text(report: &DoctorReport, verify: &str) -> String {
         .facts
         .iter()
         .map(|(name, value)| {
-            let label = if *name == node::DATADIR_FACT {
+            let label = if *name == quarry_node::DATADIR_FACT {
                 "Data dir"
             } else {
                 *name

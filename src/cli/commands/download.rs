@@ -3,8 +3,8 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use quarry_node::network::{Condition, SyncStage};
-use quarry_node::rpc::results::GetBlockchainInfo;
+use quarry_network::{Condition, SyncStage};
+use quarry_rpc::results::GetBlockchainInfo;
 
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};

@@ -5,7 +5,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
 
-use quarry_node::http::{Traffic, forward};
+use quarry_http::{Traffic, forward};
 use tokio::net::TcpListener;
 
 use crate::cli::error::{CliResult, Context as _};

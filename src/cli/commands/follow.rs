@@ -5,9 +5,9 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::unix_now;
-use quarry_node::node::Occupant;
-use quarry_node::rpc::results::{ListPaymentChanges, PaymentEntry};
-use quarry_node::rpc::{Client, ClientError, code};
+use quarry_node::Occupant;
+use quarry_rpc::results::{ListPaymentChanges, PaymentEntry};
+use quarry_rpc::{Client, ClientError, code};
 use serde_json::json;
 
 use super::history;

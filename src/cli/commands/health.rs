@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quarry_node::node::{Endpoints, Occupant};
-use quarry_node::rpc::NodeFile;
+use quarry_node::{Endpoints, Occupant};
+use quarry_rpc::NodeFile;
 use serde_json::json;
 
 use crate::cli::backend::find_node;

@@ -3,9 +3,7 @@
 use quarry_core::primitives::{Amount, unix_now};
 use quarry_core::util::format::{count, duration};
 use quarry_core::util::input::{quoted, trim};
-use quarry_node::rpc::results::{
-    Direction, ListPayments, PaymentEntry, PaymentState, RewardTotals,
-};
+use quarry_rpc::results::{Direction, ListPayments, PaymentEntry, PaymentState, RewardTotals};
 use serde_json::{Value, json};
 
 use super::download;

@@ -7,8 +7,8 @@ use quarry_core::keys::Address;
 use quarry_core::os::files::{create_private_dir, create_private_dir_all};
 use quarry_core::primitives::{MAX_MONEY, unix_now};
 use quarry_core::util::input;
-use quarry_node::miner::mine_genesis;
-use quarry_node::node::{DataDir, NodeSettings, OfflineChain};
+use quarry_miner::mine_genesis;
+use quarry_node::{DataDir, NodeSettings, OfflineChain};
 use serde_json::json;
 
 use crate::cli::args::{GlobalArgs, InitArgs};

@@ -7,8 +7,8 @@
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::{BlockHash, PubkeyHash};
-use quarry_node::miner::{GuestDoesNotMine, GuestMining};
-use quarry_node::rpc::results::GetMiningStatus;
+use quarry_miner::{GuestDoesNotMine, GuestMining};
+use quarry_rpc::results::GetMiningStatus;
 use serde_json::json;
 
 use crate::cli::args::MineArgs;

@@ -1,7 +1,7 @@
 //! The `network-key` command: generates the pre-shared key (libp2p `pnet`) of a private network.
 
 use quarry_core::os::files::create_private_dir_all;
-use quarry_node::network::create_network_key;
+use quarry_network::create_network_key;
 use serde_json::json;
 
 use crate::cli::args::NetworkKeyCommand;

@@ -3,8 +3,8 @@
 use itertools::Itertools;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
-use quarry_node::rpc::Client;
-use quarry_node::rpc::results::{AddedNodeEntry, BanEntry, ConnectionType, PeerEntry};
+use quarry_rpc::Client;
+use quarry_rpc::results::{AddedNodeEntry, BanEntry, ConnectionType, PeerEntry};
 use serde_json::{Value, json};
 
 use crate::cli::args::PeersCommand;

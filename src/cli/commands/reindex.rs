@@ -2,7 +2,7 @@
 
 use itertools::Itertools;
 use quarry_core::util::format;
-use quarry_node::node::{self, RebuildError, Rebuilt, shell_word};
+use quarry_node::{RebuildError, Rebuilt, shell_word};
 use serde_json::json;
 
 use super::verify::log_percent;
@@ -18,7 +18,7 @@ pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
     datadir.check_links().map_err(CliError::failure)?;
     let bar = progress::blocks("Reindexing", 0);
     let mut percent = 0;
-    let result = node::reindex(&datadir, &context.spec, salvage, &mut |done, total| {
+    let result = quarry_node::reindex(&datadir, &context.spec, salvage, &mut |done, total| {
         bar.set_length(total);
         bar.set_position(done);
         log_percent(&mut percent, done, total);

@@ -1,6 +1,6 @@
 //! The `reorg` command, which calls the RPC method of the same name on regtest.
 
-use quarry_node::rpc::results::Reorg;
+use quarry_rpc::results::Reorg;
 use serde_json::json;
 
 use crate::cli::args::ReorgArgs;

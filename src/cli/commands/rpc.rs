@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use quarry_core::util::input::decode_text;
 use quarry_core::util::units::format_duration;
-use quarry_node::rpc::{Client, ClientError, RpcError, code, named_params, positional_params};
+use quarry_rpc::{Client, ClientError, RpcError, code, named_params, positional_params};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 

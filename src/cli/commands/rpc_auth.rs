@@ -1,6 +1,6 @@
 //! The `rpc-auth` command: generates RPC credentials, like Bitcoin Core's `rpcauth.py`.
 
-use quarry_node::rpc::RpcUser;
+use quarry_rpc::RpcUser;
 use serde_json::json;
 
 use crate::cli::args::RpcAuthArgs;

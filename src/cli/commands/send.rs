@@ -12,11 +12,9 @@ use std::time::Duration;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::format::{count, tail};
-use quarry_node::rpc::results::{
-    GetWalletBalance, ListPayments, PaymentEntry, PaymentState, SendFrom,
-};
-use quarry_node::rpc::{Client, ClientError, code};
-use quarry_node::wallet::Wallet;
+use quarry_rpc::results::{GetWalletBalance, ListPayments, PaymentEntry, PaymentState, SendFrom};
+use quarry_rpc::{Client, ClientError, code};
+use quarry_wallet::Wallet;
 use serde_json::{Value, json};
 
 use super::{balance, download, follow};

@@ -2,8 +2,8 @@
 
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
-use quarry_node::rpc::Client;
-use quarry_node::snapshot::Snapshot;
+use quarry_rpc::Client;
+use quarry_wallet::snapshot::Snapshot;
 use serde_json::json;
 
 use crate::cli::args::SnapshotCommand;

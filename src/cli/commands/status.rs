@@ -6,11 +6,11 @@ use std::time::Duration;
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, BlockHash, BlockHeader, Decode, unix_now};
 use quarry_core::util::format;
-use quarry_node::miner::{AutoMining, GuestMining};
-use quarry_node::network::{Condition, SyncProgress};
-use quarry_node::node::{Endpoints, OfflineChain};
-use quarry_node::rpc::Client;
-use quarry_node::rpc::results::{
+use quarry_miner::{AutoMining, GuestMining};
+use quarry_network::{Condition, SyncProgress};
+use quarry_node::{Endpoints, OfflineChain};
+use quarry_rpc::Client;
+use quarry_rpc::results::{
     GetAddressBalance, GetBlockchainInfo, GetMempoolInfo, GetMiningInfo, GetMiningStatus,
     GetNetworkInfo, GetNodeInfo,
 };

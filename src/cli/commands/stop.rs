@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::os::process::is_running;
-use quarry_node::rpc::NodeFile;
+use quarry_rpc::NodeFile;
 use serde_json::json;
 
 use crate::cli::backend::find_node;

@@ -1,7 +1,7 @@
 //! The `verify-chain` command.
 
 use quarry_core::primitives::{Amount, CoinStats};
-use quarry_node::node::OfflineChain;
+use quarry_node::OfflineChain;
 use serde_json::{Value, json};
 
 use crate::cli::backend::{Backend, IfMissing};

@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal};
 
-use quarry_node::wallet::{KdfParams, Wallet};
+use quarry_wallet::{KdfParams, Wallet};
 use serde_json::{Value, json};
 
 use crate::cli::args::{CreateWalletArgs, RestoreArgs, WalletCommand};

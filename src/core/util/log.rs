@@ -1,7 +1,19 @@
 //! The macros of `tracing`, with targets that do not depend on the division into crates.
 //!
-//! A line from `quarry_node::network` has the target `quarry::network`, and a line from
+//! A line from `quarry_network::sync` has the target `quarry::network::sync`, and a line from
 //! `quarry_sim::report` has `quarry::lab::report`. Users' log filters name those paths.
+
+/// The start of a module's path, and what replaces it in the target. The first match applies.
+const PREFIXES: [(&str, &str); 8] = [
+    ("quarry_chain::events", "quarry::events"),
+    ("quarry_chain::storage", "quarry::storage"),
+    ("quarry_network::wire", "quarry::wire"),
+    ("quarry_wallet::service", "quarry::wallet_service"),
+    ("quarry_wallet::snapshot", "quarry::snapshot"),
+    ("quarry_core", "quarry"),
+    ("quarry_sim", "quarry::lab"),
+    ("quarry_", "quarry::"),
+];
 
 /// A module's log target, computed at compile time.
 pub struct Target {
@@ -10,16 +22,20 @@ pub struct Target {
 }
 
 impl Target {
-    /// Replaces the crate's name in the result of `module_path!`.
+    /// Returns the target for the result of `module_path!`.
     pub const fn of(module: &str) -> Self {
-        let (prefix, krate) = match module.as_bytes().split_at("quarry_".len()).1 {
-            [b'l', b'a', b'b', ..] => ("quarry::lab", "quarry_lab"),
-            [b's', b'i', b'm', ..] => ("quarry::lab", "quarry_sim"),
-            [b'c', b'o', b'r', b'e', ..] => ("quarry", "quarry_core"),
-            [b'n', b'o', b'd', b'e', ..] => ("quarry", "quarry_node"),
-            _ => panic!("this crate has no log target"),
-        };
-        Self::new(prefix).join(module.split_at(krate.len()).1)
+        let mut row = 0;
+        while row < PREFIXES.len() {
+            let (prefix, replacement) = PREFIXES[row];
+            // A constant function can compare strings only in this way.
+            if let Some((start, rest)) = module.split_at_checked(prefix.len())
+                && start.eq_ignore_ascii_case(prefix)
+            {
+                return Self::new(replacement).join(rest);
+            }
+            row += 1;
+        }
+        panic!("this crate has no log target")
     }
 
     const fn new(text: &str) -> Self {
@@ -97,10 +113,12 @@ mod tests {
     fn target_replaces_the_name_of_the_crate() {
         for (module, target) in [
             ("quarry_core::os::threads", "quarry::os::threads"),
-            (
-                "quarry_node::network::sync::driver",
-                "quarry::network::sync::driver",
-            ),
+            ("quarry_network::sync", "quarry::network::sync"),
+            ("quarry_network::wire::gossip", "quarry::wire::gossip"),
+            ("quarry_chain::storage::store", "quarry::storage::store"),
+            ("quarry_wallet::service", "quarry::wallet_service"),
+            ("quarry_wallet::persist", "quarry::wallet::persist"),
+            ("quarry_node::start", "quarry::node::start"),
             ("quarry_sim::report", "quarry::lab::report"),
             ("quarry_lab", "quarry::lab"),
         ] {

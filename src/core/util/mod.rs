@@ -4,6 +4,7 @@ pub mod build;
 pub mod caches;
 pub mod format;
 pub mod input;
+pub mod limits;
 pub mod log;
 mod log_limiter;
 pub mod progress;

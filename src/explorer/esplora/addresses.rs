@@ -6,17 +6,17 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::{Path, Query, State};
 use itertools::Itertools;
+use quarry_chain::storage::AddressTotals;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{CoinHasher, PubkeyHash, Txid, coins_of};
+use quarry_mempool::{Amounts, Pool};
 use serde::{Deserialize, Serialize};
 
 use super::ApiResult;
 use super::json::{Status, TxJson, json};
 use super::view::{Unconfirmed, View, read, read_with, select, unindexed};
-use crate::explorer::error::RequestError;
-use crate::explorer::site::Site;
-use crate::mempool::{Amounts, Pool};
-use crate::storage::AddressTotals;
+use crate::error::RequestError;
+use crate::site::Site;
 
 /// Confirmed transactions per page. Clients take a shorter page for the last one.
 const CONFIRMED_PER_PAGE: usize = 25;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use axum::response::IntoResponse;
+use quarry_chain::{ChainReader, HeaderInfo};
 use quarry_core::primitives::{Block, BlockHash, Transaction};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -11,9 +12,8 @@ use serde_json::{Value, json};
 use super::ApiResult;
 use super::json::{WEIGHT_PER_BYTE, json, text};
 use super::view::{read, unindexed};
-use crate::chain::{ChainReader, HeaderInfo};
-use crate::explorer::error::RequestError;
-use crate::explorer::site::Site;
+use crate::error::RequestError;
+use crate::site::Site;
 
 /// Blocks per page of `/blocks`.
 const BLOCKS_PER_PAGE: usize = 10;

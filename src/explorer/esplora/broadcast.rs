@@ -5,17 +5,17 @@ use std::sync::Arc;
 use axum::body::Bytes;
 use axum::extract::{Query, Request, State};
 use quarry_core::primitives::{Amount, COIN, Decode, Transaction, Txid};
+use quarry_mempool::{
+    Accepted, FeeRate, PackageResult, Policy, RejectClass, RejectError, TxSource, TxSubmission,
+};
 use serde::Deserialize;
 use serde_json::{Map, Number, Value, json};
 
 use super::ApiResult;
 use super::json::{json, text};
-use crate::explorer::error::RequestError;
-use crate::explorer::site::Site;
-use crate::explorer::{body, regtest};
-use crate::mempool::{
-    Accepted, FeeRate, PackageResult, Policy, RejectClass, RejectError, TxSource, TxSubmission,
-};
+use crate::error::RequestError;
+use crate::site::Site;
+use crate::{body, regtest};
 
 /// Reads the body of a request, if its sender may broadcast.
 async fn body(site: &Site, request: Request) -> Result<Bytes, RequestError> {

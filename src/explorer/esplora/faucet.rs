@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 use super::ApiResult;
 use super::broadcast::{coins, parse_coins};
 use super::json::json;
-use crate::explorer::body;
-use crate::explorer::error::RequestError;
-use crate::explorer::faucet::{self, Paid};
-use crate::explorer::site::Site;
+use crate::body;
+use crate::error::RequestError;
+use crate::faucet::{self, Paid};
+use crate::site::Site;
 
 /// Unknown keys are rejected, because a misspelt `amount` would pay the default.
 #[derive(Debug, Deserialize)]

@@ -2,14 +2,14 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
+use quarry_chain::HeaderInfo;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{BlockHash, Encode, Transaction, TxOut, Txid};
 use serde::Serialize;
 
 use super::ApiResult;
-use crate::chain::HeaderInfo;
-use crate::explorer::format::asm;
-use crate::explorer::spent::fee;
+use crate::format::asm;
+use crate::spent::fee;
 
 /// Weight units per byte; no transaction has a witness (BIP141).
 pub(super) const WEIGHT_PER_BYTE: usize = 4;

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::State;
+use quarry_mempool::{FeeRate, MempoolInfo};
 use serde_json::{Map, json};
 
 use super::ApiResult;
 use super::json::json;
-use crate::explorer::error::RequestError;
-use crate::explorer::site::Site;
-use crate::mempool::{FeeRate, MempoolInfo};
+use crate::error::RequestError;
+use crate::site::Site;
 
 /// A bar of the fee histogram ends at the first change of fee rate after this many bytes.
 const BAR_BYTES: u64 = 50_000;

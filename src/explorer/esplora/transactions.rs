@@ -6,19 +6,19 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::response::IntoResponse;
 use itertools::Itertools;
+use quarry_chain::storage::TxPosition;
 use quarry_core::primitives::{
     BlockHeader, Encode, MerkleProof, OutPoint, Transaction, Txid, sha256d,
 };
+use quarry_mempool::Pool;
 use serde::Serialize;
 use serde_json::json;
 
 use super::ApiResult;
 use super::json::{Status, json, text};
 use super::view::{View, read, read_with, select};
-use crate::explorer::error::RequestError;
-use crate::explorer::site::Site;
-use crate::mempool::Pool;
-use crate::storage::TxPosition;
+use crate::error::RequestError;
+use crate::site::Site;
 
 pub(super) async fn transaction(
     State(site): State<Arc<Site>>,

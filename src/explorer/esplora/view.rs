@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quarry_chain::storage::{IndexedTx, TxPosition};
 use quarry_core::primitives::{Transaction, Txid};
+use quarry_mempool::Pool;
 use tokio::time::{Instant, sleep};
 
 use super::json::{Status, TxJson};
-use crate::explorer::error::RequestError;
-use crate::explorer::index::{Branch, Scope};
-use crate::explorer::site::Site;
-use crate::explorer::spent::spent_outputs;
-use crate::mempool::Pool;
-use crate::storage::{IndexedTx, TxPosition};
+use crate::error::RequestError;
+use crate::index::{Branch, Scope};
+use crate::site::Site;
+use crate::spent::spent_outputs;
 
 /// Time that a request waits for the index and the mempool before it fails with 503.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -22,15 +22,15 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
+use quarry_chain::events::{
+    BlockSummary, ChainEvent, Event, EventReader, Lagged, MempoolEvent, PeerEvent, Published,
+    RemovalReason,
+};
 pub use record::{StreamEvent, StreamRecord};
 use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::site::Site;
-use crate::events::{
-    BlockSummary, ChainEvent, Event, EventReader, Lagged, MempoolEvent, PeerEvent, Published,
-    RemovalReason,
-};
 
 /// Interval of SSE keep-alive comments, which stop proxies and clients from timing out.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
@@ -105,7 +105,7 @@ pub(super) async fn events(
     let subscriber = Subscriber {
         site,
         events,
-        is_local: crate::http::is_local(&request),
+        is_local: quarry_http::is_local(&request),
         _permit: permit,
     };
     Sse::new(stream::iter(first).chain(stream::unfold(subscriber, next)))
@@ -269,11 +269,11 @@ const fn reason_name(reason: RemovalReason) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use quarry_chain::events::BlockSeen;
     use quarry_core::primitives::BlockHash;
     use serde_json::json;
 
     use super::*;
-    use crate::events::BlockSeen;
 
     #[test]
     fn events_carry_the_time_at_which_they_happened() {

@@ -4,22 +4,21 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use itertools::Itertools;
+use quarry_chain::storage::{AddressEntry, AddressTotals, IndexStore, StorageError, TxPosition};
+use quarry_chain::{ChainReader, Tip};
 use quarry_core::primitives::{OutPoint, PubkeyHash, Transaction, TxOut, Txid};
-
-use crate::chain::{ChainReader, Tip};
-use crate::storage::{AddressEntry, AddressTotals, IndexStore, StorageError, TxPosition};
 
 /// The index entries of `tip` and its ancestors. Later blocks and reorgs do not change the results.
 #[derive(Clone)]
-pub(in crate::explorer) struct Branch {
-    pub(in crate::explorer) store: Arc<IndexStore>,
-    pub(in crate::explorer) tip: Tip,
-    pub(in crate::explorer) reader: ChainReader,
+pub(crate) struct Branch {
+    pub(crate) store: Arc<IndexStore>,
+    pub(crate) tip: Tip,
+    pub(crate) reader: ChainReader,
 }
 
 impl Branch {
     /// Returns the index as seen from the tip of `view`, unless it lacks that block.
-    pub(in crate::explorer) fn at(&self, view: ChainReader) -> Result<Option<Self>, StorageError> {
+    pub(crate) fn at(&self, view: ChainReader) -> Result<Option<Self>, StorageError> {
         let tip = view.tip();
         let is_indexed = tip == self.tip || self.store.has_chain(&tip.hash)?;
         Ok(is_indexed.then(|| Self {
@@ -34,16 +33,13 @@ impl Branch {
     }
 
     /// Returns where a transaction is confirmed.
-    pub(in crate::explorer) fn position(
-        &self,
-        txid: &Txid,
-    ) -> Result<Option<TxPosition>, StorageError> {
+    pub(crate) fn position(&self, txid: &Txid) -> Result<Option<TxPosition>, StorageError> {
         let positions = self.store.positions(txid)?;
         Ok(positions.into_iter().find(|at| self.contains(at)))
     }
 
     /// Returns the confirmed transaction that spends an output, with its input index and position.
-    pub(in crate::explorer) fn spender(
+    pub(crate) fn spender(
         &self,
         outpoint: &OutPoint,
     ) -> Result<Option<(Txid, u32, TxPosition)>, StorageError> {
@@ -57,7 +53,7 @@ impl Branch {
 
     /// Iterates over an address's transactions, newest first. With `before`, a height and an index
     /// in the block, only over those before that position.
-    pub(in crate::explorer) fn history(
+    pub(crate) fn history(
         &self,
         owner: &PubkeyHash,
         before: Option<(u32, u32)>,
@@ -68,7 +64,7 @@ impl Branch {
     }
 
     /// Returns the totals of the transactions that [`Self::history`] lists, with a single seek.
-    pub(in crate::explorer) fn totals(
+    pub(crate) fn totals(
         &self,
         owner: &PubkeyHash,
         before: Option<(u32, u32)>,

@@ -3,14 +3,14 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
+use quarry_chain::storage::{AddressEntry, IndexBatch, StorageError, TxPosition};
 use quarry_core::keys::Address;
 use quarry_core::primitives::{BlockHash, Coin, Script, TxOut};
 
 use super::branch::{Branch, add_transaction};
-use crate::storage::{AddressEntry, IndexBatch, StorageError, TxPosition};
 
 /// Returns the output that created a coin.
-pub(in crate::explorer) fn output_of(coin: &Coin) -> TxOut {
+pub(crate) fn output_of(coin: &Coin) -> TxOut {
     TxOut {
         value: coin.value.into(),
         script_pubkey: Script::p2pkh(&coin.pubkey_hash),

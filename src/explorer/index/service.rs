@@ -5,6 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use quarry_chain::events::EventLog;
+use quarry_chain::storage::{IndexStore, StorageError};
+use quarry_chain::{ChainReader, Tip};
 use quarry_core::util::log;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -13,17 +16,14 @@ use tokio_util::sync::CancellationToken;
 
 use super::branch::Branch;
 use super::builder::{index_branch, index_side_branches};
-use crate::chain::{ChainReader, Tip};
-use crate::events::EventLog;
-use crate::explorer::error::RequestError;
-use crate::storage::{IndexStore, StorageError};
+use crate::error::RequestError;
 
 /// How often the task checks whether requests have released a corrupt index.
 const RELEASE_POLL: Duration = Duration::from_millis(10);
 
 /// The blocks that a request needs in the index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::explorer) enum Scope {
+pub(crate) enum Scope {
     ActiveChain,
     AllBranches,
 }
@@ -39,7 +39,7 @@ enum Outcome {
 }
 
 /// The explorer's index. Only [`Index::run`] writes it.
-pub(in crate::explorer) struct Index {
+pub(crate) struct Index {
     reader: ChainReader,
     dir: Option<PathBuf>,
     cancel: CancellationToken,
@@ -56,7 +56,7 @@ pub(in crate::explorer) struct Index {
 
 impl Index {
     /// Creates the handle. The index will be in `dir`, or in memory.
-    pub(in crate::explorer) fn new(
+    pub(crate) fn new(
         reader: ChainReader,
         dir: Option<PathBuf>,
         cancel: CancellationToken,
@@ -74,13 +74,13 @@ impl Index {
     }
 
     /// Returns the index if it is open and covers the tip.
-    pub(in crate::explorer) fn current(&self) -> Option<Branch> {
+    pub(crate) fn current(&self) -> Option<Branch> {
         let latest = self.branch_of(&self.finished.borrow().1);
         latest.filter(|branch| branch.tip == self.reader.view().tip())
     }
 
     /// Waits until the index covers a tip that was active during this call.
-    pub(in crate::explorer) async fn synced(
+    pub(crate) async fn synced(
         &self,
         scope: Scope,
         deadline: Instant,
@@ -127,7 +127,7 @@ impl Index {
     }
 
     /// Makes a pass for each request and, once the index is open, for each new tip, until shutdown.
-    pub(in crate::explorer) async fn run(self: Arc<Self>, events: EventLog) {
+    pub(crate) async fn run(self: Arc<Self>, events: EventLog) {
         let mut requested = self.requested.subscribe();
         let mut store = None;
         let mut served = 0;

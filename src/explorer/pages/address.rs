@@ -5,19 +5,19 @@ use std::sync::Arc;
 use axum::extract::{Path, Query, State};
 use axum::response::Html;
 use maud::{Markup, html};
+use quarry_chain::ChainReader;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{COIN, PubkeyHash, Txid};
 use quarry_core::util::format::count;
+use quarry_mempool::AddressDelta;
 use serde::Deserialize;
 
 use super::layout::{self, card, tx_link};
-use crate::chain::ChainReader;
-use crate::explorer::error::RequestError;
-use crate::explorer::format::utc;
-use crate::explorer::regtest;
-use crate::explorer::site::Site;
-use crate::explorer::spent::BlockWithUndo;
-use crate::mempool::AddressDelta;
+use crate::error::RequestError;
+use crate::format::utc;
+use crate::regtest;
+use crate::site::Site;
+use crate::spent::BlockWithUndo;
 
 /// Transactions per page. Each may require reading a block from disk.
 const PAGE_SIZE: usize = 25;

@@ -6,8 +6,7 @@ use axum::Router;
 use axum::http::HeaderMap;
 use axum::routing::get;
 
-use crate::explorer::site::Site;
-use crate::http;
+use crate::site::Site;
 
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
@@ -34,7 +33,7 @@ pub(super) fn routes() -> Router<Arc<Site>> {
     assets.fold(Router::new(), |router, (path, kind, text)| {
         router.route(
             path,
-            get(move |headers: HeaderMap| async move { http::asset(&headers, kind, text) }),
+            get(move |headers: HeaderMap| async move { quarry_http::asset(&headers, kind, text) }),
         )
     })
 }

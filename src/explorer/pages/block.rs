@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::extract::{Path, Query, State};
 use axum::response::Html;
 use maud::{Markup, html};
+use quarry_chain::{ChainReader, HeaderInfo};
 use quarry_core::primitives::{Block, BlockHeader, Encode, Transaction, Txid};
 use quarry_core::util::format::{count, tail};
 
@@ -13,10 +14,9 @@ use super::layout::{
     self, BlockState, Paging, address_link, block_link, card, short_block_link, short_link, shown,
     tx_link, value,
 };
-use crate::chain::{ChainReader, HeaderInfo};
-use crate::explorer::error::RequestError;
-use crate::explorer::format::{difficulty, readable, utc};
-use crate::explorer::site::Site;
+use crate::error::RequestError;
+use crate::format::{difficulty, readable, utc};
+use crate::site::Site;
 
 /// Transactions per page.
 const PAGE_SIZE: usize = 50;

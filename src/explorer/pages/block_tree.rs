@@ -4,12 +4,12 @@ use std::collections::HashSet;
 use std::iter::successors;
 
 use maud::{Markup, html};
+use quarry_chain::TipStatus;
 use serde_json::{Value, json};
 
 use super::layout::BlockState;
-use crate::chain::TipStatus;
-use crate::explorer::miners::miner_of;
-use crate::explorer::site::Site;
+use crate::miners::miner_of;
+use crate::site::Site;
 
 /// Number of heights shown, up to and including the active tip.
 const SPAN: u32 = 100;

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::Html;
 use maud::{Markup, html};
+use quarry_chain::HeaderInfo;
 use serde::Deserialize;
 
 use super::layout::{self, address_link, short_block_link};
-use crate::chain::HeaderInfo;
-use crate::explorer::error::RequestError;
-use crate::explorer::format::age;
-use crate::explorer::miners::{Miner, miner_of};
-use crate::explorer::site::Site;
+use crate::error::RequestError;
+use crate::format::age;
+use crate::miners::{Miner, miner_of};
+use crate::site::Site;
 
 /// Blocks per page.
 const PAGE_SIZE: u32 = 50;

@@ -1,12 +1,12 @@
 //! Bar charts of the difficulty and the interval of the latest blocks.
 
 use maud::{Markup, html};
+use quarry_chain::ChainReader;
 use quarry_core::primitives::BlockHeader;
 use quarry_core::util::format::{count, duration};
 
 use super::layout::card;
-use crate::chain::ChainReader;
-use crate::explorer::format::difficulty;
+use crate::format::difficulty;
 
 const BLOCKS: usize = 120;
 

@@ -7,8 +7,8 @@ use axum::response::{IntoResponse, Response};
 use maud::html;
 
 use super::layout;
-use crate::explorer::error::RequestError;
-use crate::explorer::site::Site;
+use crate::error::RequestError;
+use crate::site::Site;
 
 /// Middleware that turns the response of a [`RequestError`] into a page.
 pub(super) async fn render(State(site): State<Arc<Site>>, mut response: Response) -> Response {

@@ -10,10 +10,10 @@ use quarry_core::util::input;
 use serde::Deserialize;
 
 use super::layout::{self, card};
-use crate::explorer::error::RequestError;
-use crate::explorer::site::Site;
-use crate::explorer::wallet_faucet::{Client, PAYMENTS_PER_CLIENT};
-use crate::explorer::{body, faucet, regtest};
+use crate::error::RequestError;
+use crate::site::Site;
+use crate::wallet_faucet::{Client, PAYMENTS_PER_CLIENT};
+use crate::{body, faucet, regtest};
 
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct Order {

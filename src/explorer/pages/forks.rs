@@ -5,13 +5,13 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::Html;
 use maud::{Markup, html};
+use quarry_chain::{ChainReader, ChainTip, TipStatus};
 
 use super::layout::{self, BlockState, Paging, card, short_block_link};
-use crate::chain::{ChainReader, ChainTip, TipStatus};
-use crate::explorer::counters::Reorg;
-use crate::explorer::error::RequestError;
-use crate::explorer::format::{age, utc};
-use crate::explorer::site::Site;
+use crate::counters::Reorg;
+use crate::error::RequestError;
+use crate::format::{age, utc};
+use crate::site::Site;
 
 /// Branches per page.
 const PAGE_SIZE: usize = 50;

@@ -5,21 +5,20 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::response::Html;
 use maud::{Markup, html};
+use quarry_chain::Tip;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format::{age, bytes, count, hash_rate};
 use quarry_core::util::units::format_duration;
+use quarry_network::Condition;
 
 use super::block_tree::block_tree;
 use super::layout::{self, block_link, card, tx_link};
 use super::transaction::removal_label;
 use super::{blocks, charts, forks};
-use crate::chain::Tip;
-use crate::explorer::error::RequestError;
-use crate::explorer::format::{difficulty, utc};
-use crate::explorer::regtest;
-use crate::explorer::site::Site;
-use crate::http;
-use crate::network::Condition;
+use crate::error::RequestError;
+use crate::format::{difficulty, utc};
+use crate::regtest;
+use crate::site::Site;
 
 /// Number of recent blocks listed.
 const RECENT: u32 = 15;
@@ -30,7 +29,7 @@ pub(super) async fn home(
     State(site): State<Arc<Site>>,
     request: Request,
 ) -> Result<Html<String>, RequestError> {
-    let is_local = http::is_local(&request);
+    let is_local = quarry_http::is_local(&request);
     site.blocking(move |site| {
         let reader = site.reader();
         let tip = reader.tip();

@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use axum::response::Html;
 use maud::{DOCTYPE, Markup, html};
+use quarry_chain::HeaderInfo;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, BlockHash, PubkeyHash, Txid, UncheckedAmount};
 use quarry_core::util::format::tail;
@@ -11,11 +12,10 @@ use quarry_core::util::input::{escape_controls, excerpt};
 use quarry_core::util::units::format_duration;
 use serde::Deserialize;
 
-use crate::chain::HeaderInfo;
-use crate::explorer::error::RequestError;
-use crate::explorer::format::utc;
-use crate::explorer::regtest;
-use crate::explorer::site::Site;
+use crate::error::RequestError;
+use crate::format::utc;
+use crate::regtest;
+use crate::site::Site;
 
 /// Wraps `body` in a complete HTML document. maud escapes all interpolated values.
 pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {

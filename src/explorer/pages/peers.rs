@@ -6,14 +6,13 @@ use axum::extract::{Request, State};
 use axum::response::Html;
 use maud::{Markup, html};
 use quarry_core::util::format::{bytes, count, duration, peer_id};
+use quarry_network::PeerInfo;
 
 use super::layout::{self, card};
-use crate::explorer::site::Site;
-use crate::http;
-use crate::network::PeerInfo;
+use crate::site::Site;
 
 pub(super) async fn peers(State(site): State<Arc<Site>>, request: Request) -> Html<String> {
-    let is_local = http::is_local(&request);
+    let is_local = quarry_http::is_local(&request);
     let (mut peers, cause) = match &site.context.network {
         Some(network) => (network.peers().await, network.diagnosis().alone),
         None => (Vec::new(), None),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Redirect, Response};
 use maud::html;
+use quarry_chain::storage::HashPart;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{BlockHash, Txid};
 use quarry_core::util::input;
@@ -13,10 +14,9 @@ use serde::Deserialize;
 
 use super::index_of;
 use super::layout::{self, block_link, card, shown};
-use crate::explorer::error::RequestError;
-use crate::explorer::index::Branch;
-use crate::explorer::site::Site;
-use crate::storage::HashPart;
+use crate::error::RequestError;
+use crate::index::Branch;
+use crate::site::Site;
 
 /// Minimum number of consecutive digits of a shortened hash: as many as the block tree shows.
 const MIN_DIGITS: usize = 4;

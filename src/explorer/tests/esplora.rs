@@ -5,7 +5,7 @@ use quarry_core::primitives::{Encode, OutPoint, sha256};
 use serde_json::json;
 
 use super::*;
-use crate::explorer::{BroadcastPolicy, CorsOrigin};
+use crate::{BroadcastPolicy, CorsOrigin};
 
 pub(super) fn script_hash_of(number: u8) -> String {
     hex::encode(sha256(Script::p2pkh(&key_hash(number)).as_bytes()))

@@ -3,13 +3,13 @@
 use std::fs;
 use std::path::Path;
 
+use quarry_chain::storage::IndexStore;
 use quarry_core::primitives::ChainId;
 use serde_json::json;
 use tempfile::TempDir;
 
 use super::esplora::{script_hash_of, txids};
 use super::*;
-use crate::storage::IndexStore;
 
 /// Starts an explorer with its index in `dir`, on a new chain of `blocks` blocks. Those are the
 /// same on every call.

@@ -11,9 +11,16 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
+use quarry_chain::testing::{TestChain, coinbase_coin, key_hash, pay};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Block, BlockHash, COIN, Script, Transaction};
+use quarry_http::serve_browsers;
+use quarry_http::testing::{Response, allow_many_connections, exchange, get};
+use quarry_mempool::TxSource;
+use quarry_mempool::testing::Running;
+use quarry_miner::{MinerHandle, MinerTask};
+use quarry_network::{ByteCounts, NetworkHandle, NetworkMetrics, NetworkStatus};
 use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -22,13 +29,6 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{Config, ExplorerContext, application, limits};
-use crate::chain::testing::{TestChain, coinbase_coin, key_hash, pay};
-use crate::http::serve_browsers;
-use crate::http::testing::{Response, allow_many_connections, exchange, get};
-use crate::mempool::TxSource;
-use crate::mempool::testing::Running;
-use crate::miner::{self, MinerHandle, MinerTask};
-use crate::network::{ByteCounts, NetworkHandle, NetworkMetrics, NetworkStatus};
 
 /// Timeout for events that must happen; generous enough that only a bug reaches it.
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -63,8 +63,13 @@ impl Site {
         let stop = CancellationToken::new();
         let miner = chain.reader().spec().is_regtest().then(|| {
             let (handle, mempool) = (chain.handle().clone(), mempool.handle().clone());
-            miner::spawn(miner::testing::config(1), handle, mempool, chain.as_clock())
-                .expect("the miner starts")
+            quarry_miner::spawn(
+                quarry_miner::testing::config(1),
+                handle,
+                mempool,
+                chain.as_clock(),
+            )
+            .expect("the miner starts")
         });
         let context = ExplorerContext {
             chain: chain.handle().clone(),
@@ -467,7 +472,7 @@ fn follow(site: &Site, path: &str, headers: &str, until: &str) -> Vec<String> {
 #[test]
 fn only_local_clients_get_the_address_of_a_peer() {
     let site = Site::new();
-    let event = crate::events::PeerEvent::Connected {
+    let event = quarry_chain::events::PeerEvent::Connected {
         peer: "p".into(),
         address: "/ip4/192.0.2.9".into(),
         inbound: true,
@@ -475,7 +480,7 @@ fn only_local_clients_get_the_address_of_a_peer() {
     site.chain
         .handle()
         .events()
-        .publish(crate::events::Event::Peer(event));
+        .publish(quarry_chain::events::Event::Peer(event));
     site.chain.extend(1);
     for (header, address) in [("", "/ip4/192.0.2.9"), ("Via: proxy\r\n", "")] {
         let lines = follow(&site, "/events?from=0", header, "tip").concat();

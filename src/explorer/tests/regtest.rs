@@ -3,13 +3,13 @@
 use std::sync::atomic::Ordering;
 
 use quarry_core::primitives::{Encode, OutPoint, Txid};
+use quarry_miner::testing::wait_until;
+use quarry_miner::{AutoMining, Regtest, ReorgChanges, faucet_payout};
 use serde_json::json;
 
 use super::esplora::request;
 use super::*;
-use crate::explorer::{BroadcastPolicy, CorsOrigin};
-use crate::miner::testing::wait_until;
-use crate::miner::{AutoMining, Regtest, ReorgChanges, faucet_payout};
+use crate::{BroadcastPolicy, CorsOrigin};
 
 impl Site {
     fn regtest(config: Config) -> Self {

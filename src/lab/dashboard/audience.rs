@@ -9,8 +9,7 @@ use std::path::Path;
 use axum::extract::Request;
 use axum::http::Version;
 use axum::http::header::HOST;
-use quarry_node::http;
-use quarry_node::rpc::results::Condition;
+use quarry_rpc::results::Condition;
 use quarry_sim::model::condition::NodeCondition;
 use quarry_sim::model::event::{Event, NodeState, Record};
 use quarry_sim::model::status::{Status, explorer_url};
@@ -50,7 +49,7 @@ impl Audience {
                 .any(|name| url == format!("http://{name}:{port}"));
         // A proxy on this machine that adds no header usually passes on the `Host` that its client
         // sent or, as nginx does by default, uses HTTP/1.0.
-        if http::is_local(request) && is_own_url && request.version() != Version::HTTP_10 {
+        if quarry_http::is_local(request) && is_own_url && request.version() != Version::HTTP_10 {
             return Self::Owner;
         }
         Self::guest(request, directory)

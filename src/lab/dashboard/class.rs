@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use qrcode::{Color, QrCode};
-use quarry_node::http::PermitPool;
+use quarry_http::PermitPool;
 use quarry_sim::model::action::Action;
 use quarry_sim::model::event::Event;
 use serde::{Deserialize, Serialize};

@@ -16,7 +16,6 @@ use axum::http::header::{
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse, Redirect, Response};
 use futures::StreamExt;
-use quarry_node::http;
 use quarry_sim::error::LabError;
 use tokio::time::timeout;
 
@@ -97,7 +96,9 @@ async fn relay(
     // The node must not take the viewer for a client on its own machine.
     headers.insert("forwarded", HeaderValue::from_static("for=unknown"));
     let target = query.map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
-    let (head, body) = http::get(address, &target, headers).await?.into_parts();
+    let (head, body) = quarry_http::get(address, &target, headers)
+        .await?
+        .into_parts();
     let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
     let mut headers = select(&head.headers, &RESPONSE_HEADERS);
     let root = root_of(path);

@@ -8,7 +8,7 @@ use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::build::VERSION;
-use quarry_node::http::MetricsPage;
+use quarry_http::MetricsPage;
 use quarry_sim::model::event::Event;
 use quarry_sim::model::log::Log;
 use quarry_sim::model::status::{NodeStatus, Status};

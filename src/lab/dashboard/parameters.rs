@@ -4,7 +4,7 @@ use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
-use quarry_node::http::unknown_parameter;
+use quarry_http::unknown_parameter;
 
 use super::response::error;
 

@@ -15,7 +15,6 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use futures::StreamExt;
-use quarry_node::http;
 use quarry_pages::assets;
 use quarry_sim::model::action::Action;
 use quarry_sim::model::details::Query;
@@ -190,7 +189,7 @@ async fn limit_address(
 
 fn asset(headers: &HeaderMap, name: &str) -> Response {
     match assets::find(name) {
-        Some((kind, body)) => http::asset(headers, kind, body),
+        Some((kind, body)) => quarry_http::asset(headers, kind, body),
         None => error(StatusCode::NOT_FOUND, "no such file"),
     }
 }

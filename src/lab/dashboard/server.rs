@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::{fs, io, process};
 
 use quarry_core::util::log;
-use quarry_node::http::{self, Limits};
-use quarry_node::node::ListenAt;
+use quarry_http::Limits;
+use quarry_node::ListenAt;
 use quarry_pages::Languages;
 use quarry_sim::error::LabError;
 use quarry_sim::model::backend::LiveNetwork;
@@ -86,8 +86,13 @@ impl Dashboard {
             class,
             languages,
         );
-        let task =
-            http::serve_browsers("dashboard", listener, router(Arc::new(site)), limits, stop);
+        let task = quarry_http::serve_browsers(
+            "dashboard",
+            listener,
+            router(Arc::new(site)),
+            limits,
+            stop,
+        );
         Ok(Self {
             endpoint,
             lab: lab.clone(),

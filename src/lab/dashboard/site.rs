@@ -7,7 +7,7 @@ use axum::Json;
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use quarry_node::http::{HostPolicy, PermitPool};
+use quarry_http::{HostPolicy, PermitPool};
 use quarry_pages::Languages;
 use quarry_sim::error::LabError;
 use quarry_sim::model::backend::LiveNetwork;

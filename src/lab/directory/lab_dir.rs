@@ -12,7 +12,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::os::files::create_private_dir_all;
-use quarry_node::node::{DataDir, read_small_file};
+use quarry_node::{DataDir, read_small_file};
 use quarry_sim::error::LabError;
 
 use super::class_name::ClassName;

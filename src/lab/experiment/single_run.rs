@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quarry_node::node::DataDir;
+use quarry_node::DataDir;
 use quarry_sim::error::LabError;
 use quarry_sim::model::backend::{Backend, LiveNetwork};
 use quarry_sim::model::config::BackendKind;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::{BlockHash, Txid};
-use quarry_node::rpc::results::GetBlockchainInfo;
+use quarry_rpc::results::GetBlockchainInfo;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::Outcome;
 use quarry_sim::model::agreement::{AGREED, NodeView, Wait};

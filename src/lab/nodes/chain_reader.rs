@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use quarry_core::primitives::{Block, BlockHash, Decode, Transaction, Txid};
-use quarry_node::rpc::results::GetBlockchainInfo;
+use quarry_rpc::results::GetBlockchainInfo;
 use quarry_sim::error::LabError;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::sync::lock;
-use quarry_node::node::NetworkDir;
-use quarry_node::rpc::results::{
+use quarry_node::NetworkDir;
+use quarry_rpc::results::{
     GetBalances, GetMempoolInfo, GetMiningStatus, GetRawTransaction, MempoolAcceptEntry,
 };
-use quarry_node::rpc::{Client, ClientError, RpcError, code};
+use quarry_rpc::{Client, ClientError, RpcError, code};
 use quarry_sim::error::LabError;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use quarry_core::util::build;
 use quarry_core::util::sync::lock;
-use quarry_node::node::DataDir;
+use quarry_node::DataDir;
 use quarry_sim::error::LabError;
 use quarry_sim::model::config::LabConfig;
 use quarry_sim::model::event::{Event, NodeState};

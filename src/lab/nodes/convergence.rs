@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quarry_core::primitives::Work;
-use quarry_node::rpc::results::GetBlockchainInfo;
+use quarry_rpc::results::GetBlockchainInfo;
 use serde_json::json;
 
 use super::client::NodeClient;

@@ -1,7 +1,7 @@
 //! Asks the nodes for the details of something that a viewer has selected.
 
 use quarry_core::primitives::{Amount, BlockHash, Txid};
-use quarry_node::rpc::results::{GetBlock, GetMempoolInfo, GetRawTransaction};
+use quarry_rpc::results::{GetBlock, GetMempoolInfo, GetRawTransaction};
 use quarry_sim::error::LabError;
 use quarry_sim::model::details::{BlockTransaction, Details, TransactionAtNode, TransactionState};
 use quarry_sim::model::event::NodeState;

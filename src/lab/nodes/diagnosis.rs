@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use quarry_core::util::sync::lock;
-use quarry_node::rpc::results::{Condition, GetBlockchainInfo};
+use quarry_rpc::results::{Condition, GetBlockchainInfo};
 use quarry_sim::model::condition::NodeCondition;
 use quarry_sim::model::event::Event;
 use serde_json::json;

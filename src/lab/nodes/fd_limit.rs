@@ -1,6 +1,6 @@
 //! The file descriptors that the lab's own process needs for its nodes.
 
-use quarry_node::node::raise_fd_limit;
+use quarry_node::raise_fd_limit;
 use quarry_sim::error::LabError;
 
 /// The limit to ask for. It is enough for the largest lab and the dashboard's connections.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use itertools::Itertools;
 use quarry_core::primitives::Work;
-use quarry_node::rpc::results::{Condition, SyncProgress};
+use quarry_rpc::results::{Condition, SyncProgress};
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::Outcome;
 use quarry_sim::model::condition::{brief, in_full, subject};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quarry_core::util::log;
-use quarry_node::rpc::results::GetMiningStatus;
+use quarry_rpc::results::GetMiningStatus;
 use quarry_sim::model::event::Level;
 use quarry_sim::model::names::format_groups;
 use serde_json::json;

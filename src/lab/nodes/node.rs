@@ -7,9 +7,9 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::util::sync::lock;
-use quarry_node::node::DataDir;
-use quarry_node::rpc::ClientError;
-use quarry_node::rpc::results::GetNetworkInfo;
+use quarry_node::DataDir;
+use quarry_rpc::ClientError;
+use quarry_rpc::results::GetNetworkInfo;
 use quarry_sim::error::LabError;
 use quarry_sim::model::event::{Event, Level, NodeState};
 use quarry_sim::model::log::Log;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use quarry_core::consensus::{ChainSpec, Retarget};
 use quarry_core::util::sync::lock;
-use quarry_node::rpc::results::{GetBlockchainInfo, GetMiningInfo};
+use quarry_rpc::results::{GetBlockchainInfo, GetMiningInfo};
 use quarry_sim::error::LabError;
 use quarry_sim::model::chain::Retargeting;
 use quarry_sim::model::desired::DesiredState;

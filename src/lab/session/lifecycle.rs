@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{net, thread};
 
 use itertools::Itertools;
-use quarry_node::node::ListenAt;
+use quarry_node::ListenAt;
 use quarry_pages::Languages;
 use quarry_sim::error::LabError;
 use quarry_sim::live::Simulation;

@@ -1,9 +1,9 @@
 //! The simulator's fork choice against that of a real node.
 
+use quarry_chain::BlockIndex;
+use quarry_chain::storage::{BodyState, HeaderRecord};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, Work};
-use quarry_node::chain::BlockIndex;
-use quarry_node::storage::{BodyState, HeaderRecord};
 use quarry_sim::model::chain_event::{simulated_block, simulated_hash};
 use quarry_sim::model::random::Random;
 use quarry_sim::model::tree::Tree;

@@ -16,7 +16,7 @@ use super::graph::TxGraph;
 use super::policy::Policy;
 
 /// The highest confirmation target tracked, in blocks.
-pub(crate) const MAX_TARGET: u32 = 48;
+pub const MAX_TARGET: u32 = 48;
 /// Upper bound of the first bucket, in sat/kvB. Lower fee rates are not distinguished.
 const LOWEST_RATE: f64 = 100.0;
 /// Ratio between the fee rates of consecutive buckets.
@@ -35,7 +35,7 @@ const WARM_UP_BLOCKS: u32 = 10;
 
 /// An estimated fee rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct FeeEstimate {
+pub struct FeeEstimate {
     /// The fee rate in sat/kvB.
     pub rate: u64,
     /// The confirmation target that the estimate is valid for. It is higher than requested if no

@@ -7,16 +7,16 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use quarry_chain::events::{MempoolEvent, RemovalReason};
 use quarry_core::consensus::{ChainSpec, CheckedBlock};
 use quarry_core::primitives::{Block, BlockHash, Txid};
 
 use super::Pool;
-use crate::events::{MempoolEvent, RemovalReason};
-use crate::mempool::admission::ChainView;
-use crate::mempool::entry::{Candidate, Entry};
-use crate::mempool::error::{RejectClass, RejectError};
-use crate::mempool::persist::Saved;
-use crate::mempool::reorg::{MAX_LOCAL_CONFIRMED, PendingTx};
+use crate::admission::ChainView;
+use crate::entry::{Candidate, Entry};
+use crate::error::{RejectClass, RejectError};
+use crate::persist::Saved;
+use crate::reorg::{MAX_LOCAL_CONFIRMED, PendingTx};
 
 impl Pool {
     /// Removes the transactions that a newly connected block confirms or conflicts with. The
@@ -164,7 +164,7 @@ impl Pool {
     }
 
     /// Returns whether a call to [`Pool::revalidate`] is due.
-    pub(crate) const fn needs_revalidation(&self) -> bool {
+    pub const fn needs_revalidation(&self) -> bool {
         self.reorg.needs_revalidation()
     }
 

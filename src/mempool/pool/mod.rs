@@ -5,6 +5,7 @@ mod chain_updates;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
+use quarry_chain::events::{MempoolEvent, RemovalReason};
 use quarry_core::primitives::{Amount, BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
 use quarry_core::util::sync::lock;
 
@@ -21,13 +22,12 @@ use super::pagination::{self, Cursor, Page};
 use super::policy::Policy;
 use super::priority::{FeeDeltas, Priority, TooManyPriorities};
 use super::reorg::ReorgQueue;
-use crate::events::{MempoolEvent, RemovalReason};
 
 /// Mempool statistics, as reported by `getmempoolinfo`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MempoolInfo {
     /// Whether loading of the saved mempool has finished.
-    pub(crate) is_loaded: bool,
+    pub is_loaded: bool,
     /// Number of transactions.
     pub count: usize,
     /// Total serialized size in bytes.
@@ -37,13 +37,13 @@ pub struct MempoolInfo {
     /// Limit on `usage`, in bytes.
     pub max_usage: u64,
     /// Sum of base fees.
-    pub(crate) total_fee: Amount,
+    pub total_fee: Amount,
     /// Current minimum fee rate for admission, in sat/kvB (`mempoolminfee`).
-    pub(crate) min_fee_rate: u64,
+    pub min_fee_rate: u64,
     /// Configured minimum relay fee rate, in sat/kvB.
-    pub(crate) min_relay_fee: u64,
+    pub min_relay_fee: u64,
     /// Incremental relay fee rate for replacements, in sat/kvB.
-    pub(crate) incremental_fee: u64,
+    pub incremental_fee: u64,
 }
 
 /// The mempool's state. It does no I/O: the time and the chain's coins are passed in.
@@ -204,7 +204,8 @@ impl Pool {
         self.graph.get(txid).map(|entry| &entry.tx)
     }
 
-    pub(crate) const fn is_loaded(&self) -> bool {
+    /// Whether the saved mempool has been loaded.
+    pub const fn is_loaded(&self) -> bool {
         self.is_loaded
     }
 
@@ -231,7 +232,7 @@ impl Pool {
     }
 
     /// Returns the mempool transaction that spends an outpoint.
-    pub(crate) fn spender(&self, outpoint: &OutPoint) -> Option<Txid> {
+    pub fn spender(&self, outpoint: &OutPoint) -> Option<Txid> {
         self.graph.spender(outpoint).copied()
     }
 
@@ -246,7 +247,7 @@ impl Pool {
     }
 
     /// Returns all txids, highest ancestor score first.
-    pub(crate) fn ids(&self) -> impl Iterator<Item = Txid> {
+    pub fn ids(&self) -> impl Iterator<Item = Txid> {
         self.graph
             .by_ancestor_score()
             .iter()
@@ -318,7 +319,7 @@ impl Pool {
     }
 
     /// Returns the transactions that pay an address or spend its coins, parents before children.
-    pub(crate) fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
+    pub fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
         let all = self.graph.in_order(self.graph.addresses().txids(key));
         all.into_iter()
             .map(|entry| (entry.txid, Arc::clone(&entry.tx)))
@@ -326,7 +327,7 @@ impl Pool {
     }
 
     /// Like [`Self::address_transactions`], but in no order, and without reading their entries.
-    pub(crate) fn address_amounts(&self, key: &PubkeyHash) -> Vec<(Txid, Amounts)> {
+    pub fn address_amounts(&self, key: &PubkeyHash) -> Vec<(Txid, Amounts)> {
         let all = self.graph.addresses().of(key);
         all.map(|(txid, amounts)| (*txid, *amounts)).collect()
     }

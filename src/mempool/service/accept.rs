@@ -3,17 +3,17 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use quarry_chain::{ChainHandle, Clock};
 use quarry_core::primitives::{Coin, OutPoint, Txid, coins_of};
 
 use super::batch::Batch;
 use super::handle::{Accepted, PackageResult};
 use super::view;
-use crate::chain::{ChainHandle, Clock};
-use crate::mempool::admission::ChainView;
-use crate::mempool::entry::{AdmissionKind, Arrival, Candidate};
-use crate::mempool::error::RejectError;
-use crate::mempool::package_rbf::{Pair, PairError, check_pair_replacement};
-use crate::mempool::pool::Pool;
+use crate::admission::ChainView;
+use crate::entry::{AdmissionKind, Arrival, Candidate};
+use crate::error::RejectError;
+use crate::package_rbf::{Pair, PairError, check_pair_replacement};
+use crate::pool::Pool;
 
 /// Runs the second validation pass on a batch and inserts the valid transactions.
 pub(super) struct Acceptor<'a> {

@@ -9,18 +9,18 @@ use std::collections::{HashMap, HashSet};
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
+use quarry_chain::{ChainHandle, ChainReader, SignatureCache};
 use quarry_core::consensus::{RuleError, ScriptChecks, shared_batch_size};
 use quarry_core::primitives::{Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of};
 use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
 
 use super::{read_coins, view};
-use crate::chain::{ChainHandle, ChainReader, SignatureCache};
-use crate::mempool::admission::required_outpoints;
-use crate::mempool::entry::Arrival;
-use crate::mempool::error::MempoolError;
-use crate::mempool::pool::Pool;
-use crate::mempool::service::handle::{Mode, PackageResult, TxSource};
+use crate::admission::required_outpoints;
+use crate::entry::Arrival;
+use crate::error::MempoolError;
+use crate::pool::Pool;
+use crate::service::handle::{Mode, PackageResult, TxSource};
 
 /// Maximum signatures that an idle mempool thread verifies itself. Waking another thread and being
 /// woken by it would take about as long.
@@ -312,7 +312,7 @@ mod tests {
     use quarry_core::primitives::{Script, TxIn};
 
     use super::*;
-    use crate::mempool::entry::AdmissionKind;
+    use crate::entry::AdmissionKind;
 
     fn spending(number: i32, parents: &[Txid]) -> BatchItem {
         let inputs = parents.iter().map(|txid| TxIn {

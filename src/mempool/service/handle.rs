@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use futures::executor::block_on;
+use quarry_chain::{ChainReader, Clock, system_clock};
 use quarry_core::primitives::{
     Amount, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid,
 };
@@ -13,21 +14,20 @@ use quarry_core::util::sync::lock;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::shared_pool::SharedPool;
-use crate::chain::{ChainReader, Clock, system_clock};
-use crate::mempool::addresses::AddressDelta;
-use crate::mempool::block_assembly::TemplateTransactions;
-use crate::mempool::difference::{self, Summary};
-use crate::mempool::entry::{EntryInfo, TxSubmission};
-use crate::mempool::error::RejectError;
-use crate::mempool::fee_estimator::{FeeEstimate, MAX_TARGET};
-use crate::mempool::orphanage::{OrphanInfo, PeerName};
-use crate::mempool::pagination::{Cursor, Page};
-use crate::mempool::persist::{self, Contents, Saved};
-use crate::mempool::pool::{MempoolInfo, Pool};
-use crate::mempool::priority::{Priority, TooManyPriorities};
-use crate::mempool::rate::FeeRate;
-use crate::mempool::read_view::ReadView;
-use crate::mempool::short_ids::{self, HashedTx};
+use crate::addresses::AddressDelta;
+use crate::block_assembly::TemplateTransactions;
+use crate::difference::{self, Summary};
+use crate::entry::{EntryInfo, TxSubmission};
+use crate::error::RejectError;
+use crate::fee_estimator::{FeeEstimate, MAX_TARGET};
+use crate::orphanage::{OrphanInfo, PeerName};
+use crate::pagination::{Cursor, Page};
+use crate::persist::{self, Contents, Saved};
+use crate::pool::{MempoolInfo, Pool};
+use crate::priority::{Priority, TooManyPriorities};
+use crate::rate::FeeRate;
+use crate::read_view::ReadView;
+use crate::short_ids::{self, HashedTx};
 
 /// How long a query with a view waits for the events of a deep reorg, which are read from disk.
 const REORG_WAIT: Duration = Duration::from_secs(10);
@@ -56,7 +56,7 @@ pub struct Accepted {
 
 /// The result of submitting a package.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PackageResult {
+pub struct PackageResult {
     /// The result for each transaction, in submission order.
     pub answers: Vec<Result<Accepted, RejectError>>,
     /// The transactions accepted on their combined fee rate, because some paid too little alone.
@@ -69,7 +69,7 @@ pub(crate) struct PackageResult {
 
 impl PackageResult {
     /// Returns a result that rejects all `count` transactions with [`RejectError::Stopped`].
-    pub(in crate::mempool) fn stopped(count: usize) -> Self {
+    pub(crate) fn stopped(count: usize) -> Self {
         Self {
             answers: vec![Err(RejectError::Stopped); count],
             together: Vec::new(),
@@ -100,7 +100,7 @@ type QueryWithView = Box<dyn FnOnce(&Pool, ChainReader) + Send>;
 
 /// How to process a batch of transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::mempool) enum Mode {
+pub(crate) enum Mode {
     /// Validate and accept each transaction individually.
     Each,
     /// Like `Each`, for a submission that no user asked for.
@@ -113,17 +113,17 @@ pub(in crate::mempool) enum Mode {
 }
 
 /// A batch of transactions, with their txids, for the mempool thread to process.
-pub(in crate::mempool) struct BatchRequest {
-    pub(in crate::mempool) submissions: Vec<(Txid, TxSubmission)>,
+pub(crate) struct BatchRequest {
+    pub(crate) submissions: Vec<(Txid, TxSubmission)>,
     /// For how many seconds the peer has had each transaction. A missing entry means 0.
-    pub(in crate::mempool) ages: Vec<u32>,
-    pub(in crate::mempool) source: TxSource,
-    pub(in crate::mempool) mode: Mode,
-    pub(in crate::mempool) reply: oneshot::Sender<PackageResult>,
+    pub(crate) ages: Vec<u32>,
+    pub(crate) source: TxSource,
+    pub(crate) mode: Mode,
+    pub(crate) reply: oneshot::Sender<PackageResult>,
 }
 
 /// A request to the mempool thread.
-pub(in crate::mempool) enum Command {
+pub(crate) enum Command {
     /// Validate transactions and accept the valid ones.
     Submit(BatchRequest),
     /// Run a read-only query.
@@ -153,14 +153,14 @@ pub(in crate::mempool) enum Command {
 /// The `_blocking` methods panic if they have to wait within an async runtime.
 #[derive(Clone)]
 pub struct MempoolHandle {
-    pub(in crate::mempool) commands: mpsc::Sender<Command>,
+    pub(crate) commands: mpsc::Sender<Command>,
     /// Weak, because it keeps the database open.
-    pub(in crate::mempool) pool: Weak<SharedPool>,
-    pub(in crate::mempool) changed: watch::Receiver<u64>,
-    pub(in crate::mempool) clock: Clock,
-    pub(in crate::mempool) read_view: ReadView,
+    pub(crate) pool: Weak<SharedPool>,
+    pub(crate) changed: watch::Receiver<u64>,
+    pub(crate) clock: Clock,
+    pub(crate) read_view: ReadView,
     /// The fee rate in sat/kvB that replaces every estimate, if a test has set one.
-    pub(in crate::mempool) fixed_fee_estimate: Arc<Mutex<Option<u64>>>,
+    pub(crate) fixed_fee_estimate: Arc<Mutex<Option<u64>>>,
 }
 
 /// Defines the async and the blocking form of a query.
@@ -210,7 +210,7 @@ impl MempoolHandle {
     /// Looks up a transaction without waiting for the mempool thread. The result may be slightly
     /// stale; [`MempoolHandle::get`] is exact.
     #[must_use]
-    pub(crate) fn get_cached(&self, txid: &Txid) -> Option<Arc<Transaction>> {
+    pub fn get_cached(&self, txid: &Txid) -> Option<Arc<Transaction>> {
         self.read_view.get(txid)
     }
 
@@ -263,7 +263,7 @@ impl MempoolHandle {
     }
 
     /// Looks up transactions by BIP152 short ID. Returns an empty list once the mempool has stopped.
-    pub(crate) async fn match_short_ids(
+    pub async fn match_short_ids(
         &self,
         key: ShortIdKey,
         ids: Vec<ShortId>,
@@ -273,13 +273,13 @@ impl MempoolHandle {
     }
 
     /// Returns the digest of all txids, without waiting for the mempool thread.
-    pub(crate) fn digest(&self) -> u64 {
+    pub fn digest(&self) -> u64 {
         self.read_view.digest()
     }
 
     /// Describes the mempool in up to `max_buckets` digests, for a peer's
     /// [`Self::difference_blocking`]. Returns `None` once the mempool has stopped.
-    pub(crate) async fn summary(&self, max_buckets: usize) -> Option<Summary> {
+    pub async fn summary(&self, max_buckets: usize) -> Option<Summary> {
         let now = (self.clock)();
         let summarize = move |pool: &Pool| {
             let min_fee_rate = pool.info(now).min_fee_rate;
@@ -294,7 +294,7 @@ impl MempoolHandle {
 
     /// Returns a page of the transactions that the mempool of `other` may lack and would accept.
     /// Each counts as at least `min_size` bytes.
-    pub(crate) fn difference_blocking(
+    pub fn difference_blocking(
         &self,
         mut other: Summary,
         after: Option<Cursor>,
@@ -313,7 +313,7 @@ impl MempoolHandle {
     }
 
     /// Returns those of the transactions that are in the mempool, with their ages in seconds.
-    pub(crate) fn aged_blocking(&self, txids: Vec<Txid>) -> Vec<(Arc<Transaction>, u64)> {
+    pub fn aged_blocking(&self, txids: Vec<Txid>) -> Vec<(Arc<Transaction>, u64)> {
         let now = (self.clock)();
         let look_up = move |pool: &Pool| {
             let entries = txids.iter().filter_map(|txid| pool.graph().get(txid));
@@ -397,7 +397,7 @@ impl MempoolHandle {
 
     /// Like [`Self::submit_blocking`] from a local source, for an automatic rebroadcast. A
     /// transaction that `reorg` dropped is rejected.
-    pub(crate) fn resubmit_blocking(
+    pub fn resubmit_blocking(
         &self,
         tx: impl Into<Arc<Transaction>>,
     ) -> Result<Accepted, RejectError> {
@@ -408,22 +408,22 @@ impl MempoolHandle {
 
     /// Keeps confirmed transactions out of the mempool after their blocks are disconnected, until
     /// they are submitted by hand or confirmed again.
-    pub(crate) fn add_dropped_blocking(&self, transactions: Vec<Arc<Transaction>>) {
+    pub fn add_dropped_blocking(&self, transactions: Vec<Arc<Transaction>>) {
         self.update_blocking(move |pool| pool.add_dropped(transactions));
     }
 
     /// Undoes [`Self::add_dropped_blocking`].
-    pub(crate) fn remove_dropped_blocking(&self, txids: Vec<Txid>) {
+    pub fn remove_dropped_blocking(&self, txids: Vec<Txid>) {
         self.update_blocking(move |pool| pool.remove_dropped(&txids));
     }
 
     /// Returns the transactions that stay out of the mempool until they are submitted by hand.
-    pub(crate) fn dropped_blocking(&self) -> Vec<Arc<Transaction>> {
+    pub fn dropped_blocking(&self) -> Vec<Arc<Transaction>> {
         self.update_blocking(|pool| pool.dropped())
     }
 
     /// Returns the transaction count and bytes of the last block template, if there was one.
-    pub(crate) fn last_template_blocking(&self) -> Option<(usize, u64)> {
+    pub fn last_template_blocking(&self) -> Option<(usize, u64)> {
         self.update_blocking(|pool| pool.last_template())
     }
 
@@ -432,7 +432,7 @@ impl MempoolHandle {
     ///
     /// During a reorg, it waits until the mempool has the transactions of the blocks that the view has
     /// lost. Other commands proceed meanwhile.
-    pub(crate) async fn query_with_view<T: Send + 'static>(
+    pub async fn query_with_view<T: Send + 'static>(
         &self,
         mut query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Option<(T, ChainReader)> {
@@ -460,7 +460,7 @@ impl MempoolHandle {
     }
 
     /// Blocking form of [`Self::query_with_view`].
-    pub(crate) fn query_with_view_blocking<T: Send + 'static>(
+    pub fn query_with_view_blocking<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Option<(T, ChainReader)> {
@@ -470,7 +470,7 @@ impl MempoolHandle {
 
     /// Runs `query`, on this thread if the mempool thread is idle. Returns `None` once that thread has
     /// stopped.
-    pub(crate) fn query_blocking<T: Send + 'static>(
+    pub fn query_blocking<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Option<T> {
@@ -495,12 +495,12 @@ impl MempoolHandle {
     }
 
     /// Records that transactions were sent to a peer.
-    pub(crate) fn mark_broadcast(&self, txids: impl IntoIterator<Item = Txid>) {
+    pub fn mark_broadcast(&self, txids: impl IntoIterator<Item = Txid>) {
         self.read_view.mark_broadcast(txids);
     }
 
     /// Calls `read` with the local transactions that have not been sent to any peer yet.
-    pub(crate) fn with_unbroadcast<T>(&self, read: impl FnOnce(&HashSet<Txid>) -> T) -> T {
+    pub fn with_unbroadcast<T>(&self, read: impl FnOnce(&HashSet<Txid>) -> T) -> T {
         self.read_view.with_unbroadcast(read)
     }
 
@@ -516,7 +516,7 @@ impl MempoolHandle {
 
     /// Like [`Self::submit_many`], for transactions that a peer has had for `ages` seconds. They
     /// expire when the peer's copies do, so that two nodes cannot keep them alive for each other.
-    pub(crate) async fn submit_aged<T: Into<Arc<Transaction>>>(
+    pub async fn submit_aged<T: Into<Arc<Transaction>>>(
         &self,
         transactions: Vec<T>,
         ages: Vec<u32>,
@@ -539,7 +539,7 @@ impl MempoolHandle {
     }
 
     /// Like [`Self::submit_many_blocking`], with an optional `maxfeerate` for each transaction.
-    pub(crate) fn submit_with_fee_limits_blocking(
+    pub fn submit_with_fee_limits_blocking(
         &self,
         submissions: Vec<TxSubmission>,
         source: TxSource,
@@ -550,7 +550,7 @@ impl MempoolHandle {
     /// Validates each transaction as if the earlier ones were accepted, without changing the
     /// mempool (`testmempoolaccept`). A transaction that is already in the mempool fails with
     /// [`RejectError::AlreadyInMempool`].
-    pub(crate) fn test_accept_blocking(
+    pub fn test_accept_blocking(
         &self,
         submissions: Vec<TxSubmission>,
     ) -> Vec<Result<Accepted, RejectError>> {
@@ -560,7 +560,7 @@ impl MempoolHandle {
 
     /// Submits a package of parents followed by their child (`submitpackage`). Parents that pay too
     /// little alone are accepted only if the child pays for them.
-    pub(crate) fn submit_package_blocking(&self, submissions: Vec<TxSubmission>) -> PackageResult {
+    pub fn submit_package_blocking(&self, submissions: Vec<TxSubmission>) -> PackageResult {
         self.send_blocking(submissions, TxSource::Local, Mode::Package)
     }
 
@@ -576,7 +576,7 @@ impl MempoolHandle {
     }
 
     /// Returns the orphan transactions, oldest first.
-    pub(crate) fn orphans_blocking(&self) -> Vec<OrphanInfo> {
+    pub fn orphans_blocking(&self) -> Vec<OrphanInfo> {
         self.ask_blocking(Command::Orphans).unwrap_or_default()
     }
 
@@ -585,7 +585,7 @@ impl MempoolHandle {
     ///
     /// # Errors
     /// Returns a message if there are too many fee deltas or the mempool has stopped.
-    pub(crate) fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
+    pub fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
         let result = self.ask_blocking(|reply| Command::Prioritise(txid, delta, reply));
         result
             .ok_or_else(stopped)?
@@ -594,17 +594,13 @@ impl MempoolHandle {
 
     /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes;
     /// see [`Pool::estimate_fees`]. Returns `None` if there is not enough data.
-    pub(crate) fn estimate_fee_blocking(
-        &self,
-        target: u32,
-        max_block_size: u32,
-    ) -> Option<FeeEstimate> {
+    pub fn estimate_fee_blocking(&self, target: u32, max_block_size: u32) -> Option<FeeEstimate> {
         let [estimate] = self.estimate_fees_blocking([target], max_block_size);
         estimate
     }
 
     /// Like [`Self::estimate_fee_blocking`], for several ascending targets.
-    pub(crate) fn estimate_fees_blocking<const N: usize>(
+    pub fn estimate_fees_blocking<const N: usize>(
         &self,
         targets: [u32; N],
         max_block_size: u32,
@@ -620,17 +616,17 @@ impl MempoolHandle {
 
     /// Returns the fee rate in sat/kvB that replaces every estimate, if one is set. Does not wait
     /// for the mempool thread, and also works after it has stopped.
-    pub(crate) fn fixed_fee_estimate(&self) -> Option<u64> {
+    pub fn fixed_fee_estimate(&self) -> Option<u64> {
         *lock(&self.fixed_fee_estimate)
     }
 
     /// Makes every fee estimate `rate` sat/kvB, or returns to the estimator if it is `None`.
-    pub(crate) fn set_fixed_fee_estimate(&self, rate: Option<u64>) {
+    pub fn set_fixed_fee_estimate(&self, rate: Option<u64>) {
         *lock(&self.fixed_fee_estimate) = rate;
     }
 
     /// Saves the mempool and the fee estimates. A failure to save only the estimates is a warning.
-    pub(crate) fn save_blocking(&self) -> SaveResult {
+    pub fn save_blocking(&self) -> SaveResult {
         self.ask_blocking(Command::Save).ok_or_else(stopped)?
     }
 

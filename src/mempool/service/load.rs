@@ -4,16 +4,16 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quarry_chain::Clock;
 use quarry_core::util::log;
 use tokio::sync::oneshot;
 
 use super::batch::BatchItem;
 use super::handle::SaveResult;
-use crate::chain::Clock;
-use crate::mempool::entry::{AdmissionKind, Arrival};
-use crate::mempool::fee_estimator::Estimator;
-use crate::mempool::persist::{self, Contents, Saved};
-use crate::mempool::pool::Pool;
+use crate::entry::{AdmissionKind, Arrival};
+use crate::fee_estimator::Estimator;
+use crate::persist::{self, Contents, Saved};
+use crate::pool::Pool;
 
 /// Loaded transactions validated per batch: enough to keep all cores busy, few enough not to delay
 /// commands.
@@ -26,7 +26,7 @@ fn fees_path(path: &Path) -> PathBuf {
 
 /// Checks the mempool file at `path` and `fees.dat` next to it, without changing them. Returns each
 /// corrupt or unreadable file with a description of the problem.
-pub(crate) fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
+pub fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
     let mempool = match persist::load(path) {
         Ok((_, corruption)) => corruption.map(str::to_owned),
         Err(error) => Some(error.to_string()),

@@ -22,8 +22,10 @@ use accept::Acceptor;
 use batch::{Batch, BatchItem, Origin, ScriptVerifier, fetch_coins, parents_first};
 use handle::{BatchRequest, Command, MempoolHandle, Mode, TxSource};
 use load::Loader;
-pub(crate) use load::corrupt_files;
+pub use load::corrupt_files;
 use orphans::OrphanProcessor;
+use quarry_chain::events::{ChainEvent, Event, EventReader, Lagged, PeerEvent, Published};
+use quarry_chain::{ChainHandle, ChainReader, Clock, Tip};
 use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_priority};
 use quarry_core::primitives::{Coin, OutPoint};
 use quarry_core::util::log;
@@ -31,14 +33,12 @@ use shared_pool::{SharedPool, view_if_current};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinError;
 
-use crate::chain::{ChainHandle, ChainReader, Clock, Tip};
-use crate::events::{ChainEvent, Event, EventReader, Lagged, PeerEvent, Published};
-use crate::mempool::admission::ChainView;
-use crate::mempool::entry::{AdmissionKind, Arrival, TxSubmission};
-use crate::mempool::error::MempoolError;
-use crate::mempool::policy::Policy;
-use crate::mempool::pool::Pool;
-use crate::mempool::read_view::ReadView;
+use crate::admission::ChainView;
+use crate::entry::{AdmissionKind, Arrival, TxSubmission};
+use crate::error::MempoolError;
+use crate::policy::Policy;
+use crate::pool::Pool;
+use crate::read_view::ReadView;
 
 /// Maximum batches in script verification at once. Further commands wait, which bounds memory while
 /// keeping the cores busy.
@@ -100,7 +100,7 @@ pub fn spawn(
 ///
 /// # Errors
 /// Fails if the thread or its runtime cannot be created.
-pub(crate) fn spawn_with_file(
+pub fn spawn_with_file(
     chain: ChainHandle,
     policy: Policy,
     clock: Clock,
@@ -110,7 +110,7 @@ pub(crate) fn spawn_with_file(
 }
 
 /// Like [`spawn_with_file`], but does not save the mempool on shutdown.
-pub(crate) fn spawn_read_only(
+pub fn spawn_read_only(
     chain: ChainHandle,
     clock: Clock,
     file: PathBuf,

@@ -1,14 +1,14 @@
 //! Orphan reprocessing: stores orphans and revalidates them when their parents arrive.
 
+use quarry_chain::Clock;
 use quarry_core::primitives::{Block, Txid};
 use quarry_core::util::log;
 
 use super::batch::{Batch, BatchItem, Origin};
 use super::handle::{Accepted, Mode, TxSource};
-use crate::chain::Clock;
-use crate::mempool::entry::{AdmissionKind, Arrival};
-use crate::mempool::error::RejectError;
-use crate::mempool::orphanage::{EXPIRY, Orphanage};
+use crate::entry::{AdmissionKind, Arrival};
+use crate::error::RejectError;
+use crate::orphanage::{EXPIRY, Orphanage};
 
 /// Feeds orphans back into validation, one batch at a time.
 #[derive(Default)]

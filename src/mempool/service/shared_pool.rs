@@ -1,13 +1,13 @@
 //! The lock that lets a caller run a query on its own thread while the mempool thread is idle. Waking
 //! that thread, and being woken by it, costs more than most queries.
 
+use quarry_chain::{ChainHandle, ChainReader};
 use tokio::sync::{RwLock, RwLockWriteGuard};
 
-use crate::chain::{ChainHandle, ChainReader};
-use crate::mempool::pool::Pool;
+use crate::pool::Pool;
 
 /// The mempool thread is the only writer, and publishes its events before it releases the lock.
-pub(in crate::mempool) struct SharedPool {
+pub(crate) struct SharedPool {
     state: RwLock<State>,
     chain: ChainHandle,
 }

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use quarry_core::consensus::RuleError;
 use quarry_core::primitives::{Amount, OutPoint, Txid};
 
-use crate::mempool::{Policy, RejectError};
+use crate::{Policy, RejectError};
 
 const PATH: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -44,7 +44,7 @@ fn limits_table_matches_the_default_policy() {
         ("ancestors after a reorg", policy.max_returning_ancestors),
         ("memory", policy.max_usage),
         ("expiry", policy.expiry),
-        ("replaced transactions", crate::mempool::rbf::MAX_REPLACED),
+        ("replaced transactions", crate::rbf::MAX_REPLACED),
     ];
     assert_eq!(found.len(), limits.len());
     for (name, value) in limits {

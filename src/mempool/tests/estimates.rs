@@ -3,7 +3,7 @@
 use quarry_core::primitives::{Amount, Coin, Encode, OutPoint, PubkeyHash, Transaction, Txid};
 
 use super::model::{COIN_VALUE, Model, make_tx};
-use crate::mempool::Policy;
+use crate::Policy;
 
 /// A chain with a steady stream of transactions and a fixed block capacity.
 struct Market {

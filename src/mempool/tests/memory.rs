@@ -8,8 +8,8 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Script, Txid};
 
 use super::model::{COIN_VALUE, NOW, make_tx};
-use crate::mempool::read_view::ReadView;
-use crate::mempool::{ChainView, Policy, Pool};
+use crate::read_view::ReadView;
+use crate::{ChainView, Policy, Pool};
 
 /// Set in the child process that is measured. Other tests would distort the parent's memory use.
 const MEASURED: &str = "QUARRY_TEST_MEASURED";

@@ -2,6 +2,7 @@
 
 mod document;
 mod estimates;
+mod hints;
 #[cfg(target_os = "linux")]
 mod memory;
 pub(super) mod model;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use crate::events::MempoolEvent;
+use quarry_chain::events::MempoolEvent;
 use quarry_core::consensus::CheckedBlock;
 use quarry_core::consensus::{ChainSpec, SpendContext, check_transaction_inputs};
 use quarry_core::primitives::{

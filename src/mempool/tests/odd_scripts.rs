@@ -1,13 +1,13 @@
 //! Sighash types and 64-byte transactions in the mempool (T2 and B25 in `tests/faults.md`).
 
+use quarry_chain::testing::{coinbase_coin, pay};
 use quarry_core::consensus::RuleError;
 use quarry_core::keys::ScriptSigError;
 use quarry_core::primitives::{COIN, Encode, Script, Transaction};
 
 use super::model::{Model, initial_coin, make_tx};
 use super::reorg::Node;
-use crate::chain::testing::{coinbase_coin, pay};
-use crate::mempool::{Policy, RejectError, TxSource};
+use crate::{Policy, RejectError, TxSource};
 
 /// Returns `tx` with the sighash type byte of its first input replaced.
 fn with_hash_type(tx: &Transaction, hash_type: u8) -> Transaction {

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use quarry_core::primitives::{OutPoint, SEQUENCE_FINAL, Transaction};
 
 use super::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
-use crate::mempool::{Policy, RejectError};
+use crate::{Policy, RejectError};
 
 /// Number of UTXOs at the start.
 const COINS: u8 = 12;

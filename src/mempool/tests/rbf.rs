@@ -4,7 +4,7 @@ use quarry_core::primitives::Encode;
 
 use super::model::{COIN_VALUE, initial_coin, make_tx, output};
 use super::rules::{amount, model};
-use crate::mempool::RejectError;
+use crate::RejectError;
 
 /// BIP125 rules 3 and 4, and the higher fee rate rule. The original stays until a replacement pays
 /// enough.

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::executor::block_on;
+use quarry_chain::events::MempoolEvent;
+use quarry_chain::events::{ChainEvent, Event, Published};
+use quarry_chain::testing::{TestChain, coinbase_coin, pay};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, COIN, OutPoint, Transaction};
 
-use crate::chain::testing::{TestChain, coinbase_coin, pay};
-use crate::events::MempoolEvent;
-use crate::events::{ChainEvent, Event, Published};
-use crate::mempool::service::handle::Command;
-use crate::mempool::testing::Running;
-use crate::mempool::{
+use crate::service::handle::Command;
+use crate::testing::Running;
+use crate::{
     MempoolHandle, Policy, RejectError, RemovalReason, TxSource, persist, spawn, spawn_with_file,
 };
 
@@ -133,7 +133,7 @@ fn mempool_survives_a_restart() {
     let again = spawn(
         node.chain.handle().clone(),
         Policy::default(),
-        crate::chain::system_clock(),
+        quarry_chain::system_clock(),
     );
     node.mempool = Some(again.unwrap().into());
     node.block(&blocks[3], &[&parent], 7);

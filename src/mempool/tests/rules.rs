@@ -6,7 +6,7 @@ use quarry_core::primitives::{
 };
 
 use super::model::{COIN_VALUE, Model, NOW, initial_coin, make_tx, output};
-use crate::mempool::{Policy, RejectError};
+use crate::{Policy, RejectError};
 
 pub(super) fn model() -> Model {
     Model::new(Policy::default(), 40)

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quarry_chain::events::MempoolEvent;
+use quarry_chain::events::{Event, PeerEvent, Published};
+use quarry_chain::testing::{coinbase_coin, pay};
 use quarry_core::consensus::RuleError;
 use quarry_core::primitives::{Block, COIN, OutPoint, Transaction};
 
 use super::reorg::Node;
-use crate::chain::testing::{coinbase_coin, pay};
-use crate::events::MempoolEvent;
-use crate::events::{Event, PeerEvent, Published};
-use crate::mempool::orphanage::BATCH_SIZE;
-use crate::mempool::{Policy, RejectError, TxSource, TxSubmission};
+use crate::orphanage::BATCH_SIZE;
+use crate::{Policy, RejectError, TxSource, TxSubmission};
 
 fn output(tx: &Transaction, vout: u32) -> OutPoint {
     OutPoint {

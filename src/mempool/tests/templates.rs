@@ -6,7 +6,7 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 use super::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
 use super::reorg::Node;
-use crate::mempool::Policy;
+use crate::Policy;
 
 const BLOCK_BYTES: u64 = 1_000_000;
 

@@ -15,9 +15,11 @@ use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use quarry_chain::{BlockAccepted, ChainHandle, ChainReader, Clock};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, BlockHeader, PubkeyHash};
 use quarry_core::util::log;
+use quarry_mempool::MempoolHandle;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
@@ -28,10 +30,8 @@ use super::handle::MinerHandle;
 use super::hash_rate::HashRateAverage;
 use super::shared_work::SharedWork;
 use super::workers::{self, Report};
-use crate::chain::{BlockAccepted, ChainHandle, ChainReader, Clock};
-use crate::mempool::MempoolHandle;
-use crate::miner::template::Template;
-use crate::miner::template_updater::{Miners, TemplateUpdater};
+use crate::template::Template;
+use crate::template_updater::{Miners, TemplateUpdater};
 
 /// Interval at which the mempool and the clock are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

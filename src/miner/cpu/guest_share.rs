@@ -15,7 +15,7 @@ const SHARE_DIVISOR: f64 = 20.0;
 ///
 /// The share ignores the emergency difficulty adjustment. A late block therefore gets easier for a
 /// guest too, which keeps a chain alive whose other miners have left.
-pub(crate) fn guest_share(spec: &ChainSpec, parent: &ParentContext) -> HashRate {
+pub fn guest_share(spec: &ChainSpec, parent: &ParentContext) -> HashRate {
     let bits = required_bits(spec, parent, parent.latest_time).base;
     let target = bits.to_target().unwrap_or_else(|_| spec.pow_limit_target());
     let work = target.work().to_f64().min(spec.initial_work());

@@ -5,17 +5,17 @@ use std::sync::atomic::Ordering;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_chain::ChainHandle;
 use quarry_core::primitives::PubkeyHash;
+use quarry_mempool::MempoolHandle;
 use tokio::sync::Notify;
 
 use super::config::{HashRate, MinerConfig};
 use super::guest::{GuestDoesNotMine, GuestMining};
 use super::shared_work::SharedWork;
 use super::throttle::Throttle;
-use crate::chain::ChainHandle;
-use crate::mempool::MempoolHandle;
-use crate::miner::regtest::{AutoMining, Regtest, RegtestState};
-use crate::miner::template::Template;
+use crate::regtest::{AutoMining, Regtest, RegtestState};
+use crate::template::Template;
 
 /// How long a pause waits for the chain to take the miner's last block.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -54,7 +54,7 @@ pub struct MinerHandle {
 
 impl MinerHandle {
     /// Returns the miner's status.
-    pub(crate) fn status(&self) -> MinerStatus {
+    pub fn status(&self) -> MinerStatus {
         let hash_rate = f64::from_bits(self.shared.rate.load(Ordering::Relaxed));
         let work = f64::from_bits(self.shared.work.load(Ordering::Relaxed));
         MinerStatus {
@@ -82,21 +82,21 @@ impl MinerHandle {
 
     /// Enables or disables mining, for example during initial block download. Disabling takes
     /// effect within milliseconds.
-    pub(crate) fn set_enabled(&self, enabled: bool) {
+    pub fn set_enabled(&self, enabled: bool) {
         self.shared.set_enabled(enabled);
         self.wake.notify_one();
     }
 
     /// Paces the miner at `rate` on one thread; a rate of 0 pauses it. `None` removes pacing.
     /// Neither lifts a guest above its share.
-    pub(crate) fn set_hash_rate(&self, rate: Option<HashRate>) {
+    pub fn set_hash_rate(&self, rate: Option<HashRate>) {
         self.shared.request_rate(rate);
         self.wake.notify_one();
     }
 
     /// If the miner is paused, blocks until the blocks that it found before the pause have been
     /// submitted, so that none follows later. Gives up after [`PAUSE_TIMEOUT`].
-    pub(crate) fn wait_for_pause(&self) {
+    pub fn wait_for_pause(&self) {
         let begin = Instant::now();
         while !self.shared.wants_work()
             && self.shared.in_flight.load(Ordering::SeqCst) > 0
@@ -108,22 +108,22 @@ impl MinerHandle {
     }
 
     /// Returns the rate at which the miner is paced, if it is.
-    pub(crate) fn target_hash_rate(&self) -> Option<HashRate> {
+    pub fn target_hash_rate(&self) -> Option<HashRate> {
         self.shared.pace()
     }
 
     /// Returns the rate of [`Self::set_hash_rate`]. A guest may be paced at a lower one.
-    pub(crate) fn requested_hash_rate(&self) -> Option<HashRate> {
+    pub fn requested_hash_rate(&self) -> Option<HashRate> {
         self.shared.requested_rate()
     }
 
     /// Returns the limit on this node as a guest of a paced network.
-    pub(crate) const fn guest(&self) -> Option<GuestMining> {
+    pub const fn guest(&self) -> Option<GuestMining> {
         self.config.guest
     }
 
     /// Returns the limit for one call that generates blocks, or `None` if this node has no limit.
-    pub(crate) fn throttle(&self) -> Result<Option<Throttle<'_>>, GuestDoesNotMine> {
+    pub fn throttle(&self) -> Result<Option<Throttle<'_>>, GuestDoesNotMine> {
         match self.guest() {
             None => Ok(None),
             Some(GuestMining::Off) => Err(GuestDoesNotMine),
@@ -132,22 +132,22 @@ impl MinerHandle {
     }
 
     /// Returns false while a paced miner falls clearly behind its rate.
-    pub(crate) fn keeps_rate(&self) -> bool {
+    pub fn keeps_rate(&self) -> bool {
         self.shared.keeps_rate()
     }
 
     /// Returns when blocks are mined automatically.
-    pub(crate) fn auto_mining(&self) -> AutoMining {
+    pub fn auto_mining(&self) -> AutoMining {
         *self.regtest.settings.borrow()
     }
 
     /// Sets when blocks are mined automatically. Must be called on regtest only.
-    pub(crate) fn set_auto_mining(&self, settings: AutoMining) {
+    pub fn set_auto_mining(&self, settings: AutoMining) {
         self.regtest.set_auto_mining(settings);
     }
 
     /// Returns the regtest tools. The handle holds no chain, which would keep the database open.
-    pub(crate) fn regtest(&self, chain: &ChainHandle, mempool: &MempoolHandle) -> Regtest {
+    pub fn regtest(&self, chain: &ChainHandle, mempool: &MempoolHandle) -> Regtest {
         Regtest {
             chain: chain.clone(),
             mempool: mempool.clone(),
@@ -156,11 +156,11 @@ impl MinerHandle {
     }
 
     /// Publishes a template that makes the mining threads panic, to test panic handling.
-    #[cfg(test)]
-    pub(crate) fn panic_on_its_threads(&self, chain: &crate::chain::ChainReader) {
+    #[doc(hidden)]
+    pub fn panic_on_its_threads(&self, chain: &quarry_chain::ChainReader) {
         let payout = quarry_core::primitives::PubkeyHash::ZERO;
         let now = chain.parent_context().latest_time.into();
-        let template = crate::miner::build_template_blocking(chain, None, payout, now);
+        let template = crate::build_template_blocking(chain, None, payout, now);
         let template = Arc::new(
             template
                 .expect("an empty template can be built on the tip")

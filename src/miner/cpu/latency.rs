@@ -14,7 +14,7 @@ use super::config::MinerConfig;
 use super::duty_cycle::{DutyCycle, NonceCursor};
 use super::shared_work::SharedWork;
 use super::workers::Worker;
-use crate::miner::template::{Template, TemplateError};
+use crate::template::{Template, TemplateError};
 use quarry_core::sha256d::Kernel;
 
 /// A target too hard to be met during a measurement.

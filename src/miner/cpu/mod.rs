@@ -30,15 +30,12 @@ mod throttle;
 mod workers;
 
 pub use benchmark::{KernelSpeed, TimeBase, measure_kernels};
-pub use config::{CpuShare, MinerConfig, Niceness, ThreadCount};
-pub(crate) use config::{HashRate, MinerConfigError};
-#[cfg(test)]
-pub(crate) use controller::MinerError;
+pub use config::{CpuShare, HashRate, MinerConfig, MinerConfigError, Niceness, ThreadCount};
+pub use controller::MinerError;
 pub use controller::{MinerTask, spawn};
 pub(super) use duty_cycle::{ChunkSize, NonceCursor};
 pub use guest::{GuestDoesNotMine, GuestMining};
-pub(crate) use guest_share::guest_share;
-pub use handle::MinerHandle;
-pub(crate) use handle::MinerStatus;
+pub use guest_share::guest_share;
+pub use handle::{MinerHandle, MinerStatus};
 pub use latency::{LatencyStats, measure_latency};
-pub(crate) use throttle::Throttle;
+pub use throttle::Throttle;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::config::HashRate;
 use super::schedule::Schedule;
-use crate::miner::template::Template;
+use crate::template::Template;
 
 /// The current instruction to all mining threads.
 #[derive(Debug)]

@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use quarry_chain::testing::key_hash;
 use quarry_core::consensus::{ChainSpec, ParentContext, Retarget};
 use quarry_core::os::threads::BACKGROUND_NICENESS;
 use quarry_core::primitives::{BlockHash, CompactTarget, PubkeyHash};
 
-use crate::chain::testing::key_hash;
-use crate::miner::template::Template;
-use crate::miner::testing::{
+use crate::template::Template;
+use crate::testing::{
     Node, config, join, mine, paid, sleep_briefly, unminable, unminable_with_tx, wait_until,
 };
-use crate::miner::{
+use crate::{
     CpuShare, GuestMining, MinerConfig, MinerError, MinerHandle, MinerTask, Niceness,
     build_template_blocking, guest_share,
 };

@@ -6,6 +6,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_chain::ChainReader;
 use quarry_core::primitives::BlockHeader;
 use quarry_core::sha256d::{HASHES_PER_NONCE, NonceRange, NonceScanner};
 use tokio::sync::Notify;
@@ -14,7 +15,6 @@ use super::config::HashRate;
 use super::guest::GuestMining;
 use super::guest_share::guest_share;
 use super::shared_work::SharedWork;
-use crate::chain::ChainReader;
 
 /// The pause in which hashes fall due. It also delays the reaction to a new tip or a cancellation.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 const MAX_LAG: Duration = Duration::from_secs(1);
 
 /// The hash rate limit of one call that generates blocks.
-pub(crate) struct Throttle<'a> {
+pub struct Throttle<'a> {
     limit: GuestMining,
     shared: &'a SharedWork,
     wake: &'a Notify,
@@ -131,8 +131,8 @@ impl Allowance {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::miner::MinerConfig;
-    use crate::miner::testing::{Node, config, join, mine};
+    use crate::MinerConfig;
+    use crate::testing::{Node, config, join, mine};
 
     #[test]
     fn allowance_yields_the_rate_even_below_one_hash_per_second() {

@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use super::config::MinerConfig;
 use super::duty_cycle::{ChunkSize, DutyCycle, NonceCursor};
 use super::shared_work::{SharedWork, Work};
-use crate::miner::template::Template;
+use crate::template::Template;
 use quarry_core::sha256d::{HASHES_PER_NONCE, Kernel, NonceRange, NonceScanner};
 
 /// Bounds on how far the paced thread hashes ahead of its schedule. Short slices wake it often, and

@@ -10,16 +10,16 @@ use std::ops::RangeInclusive;
 use std::panic::resume_unwind;
 use std::time::Duration;
 
+use quarry_chain::SubmitError;
 use quarry_core::primitives::{PubkeyHash, Txid};
 use quarry_core::util::log;
 use quarry_core::util::units::format_duration;
+use quarry_mempool::TemplateTx;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep};
 
 use super::{MAX_RACES, Regtest, RegtestError, faucet_payout, lock};
-use crate::chain::SubmitError;
-use crate::mempool::TemplateTx;
-use crate::miner::template::{Template, TemplateError, build_template_blocking};
+use crate::template::{Template, TemplateError, build_template_blocking};
 
 /// Delay before automine tries again after a failure. No event announces that its cause is gone.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -37,7 +37,7 @@ pub struct AutoMining {
 
 impl AutoMining {
     /// The supported intervals: from 10 ms to a year.
-    pub(crate) const BLOCK_TIMES: RangeInclusive<Duration> =
+    pub const BLOCK_TIMES: RangeInclusive<Duration> =
         Duration::from_millis(10)..=Duration::from_secs(365 * 24 * 3600);
 
     /// Says when blocks are mined. Returns `None` if never.
@@ -52,7 +52,7 @@ impl AutoMining {
 
 impl Regtest {
     /// Mines the automatic blocks until the future is dropped.
-    pub(in crate::miner) async fn run(self) -> Infallible {
+    pub(crate) async fn run(self) -> Infallible {
         let mut settings = self.state.settings.subscribe();
         let mut mempool_changed = self.mempool.changed();
         // Automine may have been turned on before this task started.
@@ -93,7 +93,7 @@ impl Regtest {
     }
 
     /// Returns whether automatic blocks leave out a transaction that a reorg returned.
-    pub(crate) fn is_held(&self, txid: &Txid) -> bool {
+    pub fn is_held(&self, txid: &Txid) -> bool {
         lock(&self.state.held).contains(txid)
     }
 
@@ -140,7 +140,7 @@ impl Regtest {
     }
 
     /// Mines a block for each mempool transaction, if automine is on.
-    pub(crate) fn mine_each_transaction(&self) -> Result<(), RegtestError> {
+    pub fn mine_each_transaction(&self) -> Result<(), RegtestError> {
         let _turn = self.take_turn();
         if !self.state.settings.borrow().automine {
             return Ok(());
@@ -174,7 +174,7 @@ impl Regtest {
     /// the mempool is mined. Does nothing otherwise, so it may be called on any network.
     ///
     /// Fails only if one of `sent` stays unconfirmed. [`Self::run`] logs the cause and tries again.
-    pub(crate) fn confirm(&self, sent: &[Txid]) -> Result<(), RegtestError> {
+    pub fn confirm(&self, sent: &[Txid]) -> Result<(), RegtestError> {
         // Without automine, a client must not wait for another tool to finish.
         if !self.state.settings.borrow().automine {
             return Ok(());
@@ -193,7 +193,7 @@ impl Regtest {
     }
 
     /// Waits for the block that a tool is mining, if any.
-    pub(crate) fn wait_for_turn(&self) {
+    pub fn wait_for_turn(&self) {
         drop(self.take_turn());
     }
 }

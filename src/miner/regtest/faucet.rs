@@ -8,12 +8,12 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, LazyLock};
 
 use itertools::Itertools;
+use quarry_chain::Clock;
 use quarry_core::keys::SecretKey;
 use quarry_core::primitives::{Amount, OutPoint, PubkeyHash, Txid, sha256d};
 
 use super::{BlockId, MAX_RACES, Regtest, RegtestError, database, output, signed};
-use crate::chain::Clock;
-use crate::miner::generate::{Dating, GenerateOptions, generate_blocking, zero_fee_entry};
+use crate::generate::{Dating, GenerateOptions, generate_blocking, zero_fee_entry};
 
 /// The faucet's key and its hash. The key is public knowledge, which is harmless on regtest.
 pub(super) static FAUCET: LazyLock<(SecretKey, PubkeyHash)> = LazyLock::new(|| {
@@ -24,7 +24,7 @@ pub(super) static FAUCET: LazyLock<(SecretKey, PubkeyHash)> = LazyLock::new(|| {
 });
 
 /// Returns the public key hash that funds the faucet.
-pub(crate) fn faucet_payout() -> PubkeyHash {
+pub fn faucet_payout() -> PubkeyHash {
     FAUCET.1
 }
 
@@ -41,7 +41,7 @@ struct FaucetCoin {
 impl Regtest {
     /// Pays `amount` to each recipient in one transaction, in the given order, and confirms it.
     /// Mines further blocks first if the faucet has too few mature coins.
-    pub(crate) fn faucet(
+    pub fn faucet(
         &self,
         recipients: &[PubkeyHash],
         amount: Amount,

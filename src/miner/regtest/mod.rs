@@ -16,27 +16,28 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 pub use auto::AutoMining;
-pub(crate) use faucet::faucet_payout;
+pub use faucet::faucet_payout;
+use quarry_chain::{BlockAccepted, ChainHandle, SubmitError};
 use quarry_core::keys::{SecretKey, SighashCache, signed_script};
 use quarry_core::primitives::{
     Amount, BlockHash, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, Txid,
 };
+use quarry_core::sha256d::{NonceRange, NonceScanner};
 use quarry_core::util::sync::lock;
-pub(crate) use reorg::ReorgChanges;
+use quarry_mempool::{MempoolHandle, TemplateTx};
+pub use reorg::ReorgChanges;
 use tokio::sync::watch;
 
 use super::generate::GenerateError;
 use super::template::{Template, TemplateError};
-use crate::chain::{BlockAccepted, ChainHandle, SubmitError};
-use crate::mempool::{MempoolHandle, TemplateTx};
-use quarry_core::sha256d::{NonceRange, NonceScanner};
 
 /// How often an operation continues after other miners' blocks got in its way.
 const MAX_RACES: usize = 100;
 
 /// A failure of a regtest tool.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RegtestError {
+#[allow(missing_docs, reason = "its message describes each variant")]
+pub enum RegtestError {
     #[error(
         "the faucet cannot pay {wanted}: it can get at most {available}, because the regtest subsidy halves every 150 blocks"
     )]
@@ -120,7 +121,7 @@ impl RegtestState {
 
 /// The tools. Their methods block, and must be used on regtest only.
 #[derive(Clone)]
-pub(crate) struct Regtest {
+pub struct Regtest {
     pub(super) chain: ChainHandle,
     pub(super) mempool: MempoolHandle,
     pub(super) state: Arc<RegtestState>,
@@ -128,9 +129,9 @@ pub(crate) struct Regtest {
 
 /// A block that a tool mined or disconnected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
-pub(crate) struct BlockId {
-    pub(crate) hash: BlockHash,
-    pub(crate) height: u32,
+pub struct BlockId {
+    pub hash: BlockHash,
+    pub height: u32,
 }
 
 impl Regtest {

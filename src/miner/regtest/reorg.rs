@@ -6,31 +6,31 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use quarry_chain::SubmitError;
 use quarry_core::primitives::{Block, BlockHash, Encode, Transaction, Txid};
+use quarry_mempool::TemplateTx;
 
 use super::double_spend::{DoubleSpend, KeySource, Planner};
 use super::{BlockId, MAX_RACES, Regtest, RegtestError, database, faucet_payout, lock};
-use crate::chain::SubmitError;
-use crate::mempool::TemplateTx;
-use crate::miner::generate::zero_fee_entry;
+use crate::generate::zero_fee_entry;
 
 /// Number of dropped transactions that are remembered for the explorer.
 const MAX_REMEMBERED: usize = 1000;
 
 /// The transactions that [`Regtest::reorg`] does not mine again.
 #[derive(Debug)]
-pub(crate) struct ReorgChanges {
+pub struct ReorgChanges {
     /// These stay out of the mempool until they are submitted by hand.
-    pub(crate) drop: Vec<Txid>,
+    pub drop: Vec<Txid>,
     /// A conflicting transaction confirms in place of each of these.
-    pub(crate) double_spend: Vec<Txid>,
+    pub double_spend: Vec<Txid>,
     /// These return to the mempool.
-    pub(crate) unconfirm: Vec<Txid>,
+    pub unconfirm: Vec<Txid>,
 }
 
 /// The result of [`Regtest::reorg`].
 #[derive(Debug, serde::Serialize)]
-pub(crate) struct Reorg {
+pub struct Reorg {
     /// The last block common to both branches.
     fork: BlockId,
     /// Highest first.
@@ -118,7 +118,7 @@ fn spends(tx: &Transaction, parents: &HashSet<Txid>) -> bool {
 impl Regtest {
     /// Replaces the last `depth` blocks with a branch that has more work and differs by `changes`.
     /// Invalid arguments change nothing.
-    pub(crate) fn reorg(
+    pub fn reorg(
         &self,
         depth: u32,
         changes: &ReorgChanges,
@@ -223,7 +223,7 @@ impl Regtest {
 
     /// Returns up to `count` transactions that a reorg dropped and that have not come back, those of
     /// the latest reorg first.
-    pub(crate) fn dropped(&self, count: usize) -> Result<Vec<Txid>, RegtestError> {
+    pub fn dropped(&self, count: usize) -> Result<Vec<Txid>, RegtestError> {
         let mut found = Vec::new();
         for txid in self.ever_dropped() {
             if found.len() == count {
@@ -238,7 +238,7 @@ impl Regtest {
     }
 
     /// Returns the transactions that reorgs are known to have dropped, even if they have come back.
-    pub(crate) fn ever_dropped(&self) -> Vec<Txid> {
+    pub fn ever_dropped(&self) -> Vec<Txid> {
         // The mempool knows only those that were named, but it keeps them across a restart.
         let named = self.mempool.dropped_blocking();
         let mut named: Vec<Txid> = named.iter().map(|tx| tx.txid()).collect();

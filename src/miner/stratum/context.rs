@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use quarry_chain::Clock;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::util::{LogLimiter, log, millis, sync::lock};
 
@@ -12,7 +13,6 @@ use super::jobs::{EXTRA_NONCE1_LEN, Work};
 use super::payout::Payouts;
 use super::session::{Now, Session};
 use super::stats::Stats;
-use crate::chain::Clock;
 
 /// State shared by all connections: the clock, extra nonce allocation and statistics.
 pub(super) struct ServerContext {

@@ -9,7 +9,7 @@ use quarry_core::primitives::{Block, BlockHash, CompactTarget, PubkeyHash};
 use super::jobs::Work;
 use super::payout::Payouts;
 use super::session::{Now, Session, SessionOutput};
-use crate::miner::template::Template;
+use crate::template::Template;
 
 /// A Stratum session driven directly by a fuzz target.
 #[derive(Debug)]

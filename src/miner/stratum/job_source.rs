@@ -4,18 +4,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quarry_chain::{ChainHandle, Clock};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, PubkeyHash};
+use quarry_mempool::MempoolHandle;
 use tokio::sync::{mpsc, watch};
 use tokio::time::interval;
 use tokio_util::sync::CancellationToken;
 
 use super::jobs::Work;
 use super::stats::Stats;
-use crate::chain::{ChainHandle, Clock};
-use crate::mempool::MempoolHandle;
-use crate::miner::template::Template;
-use crate::miner::template_updater::{Miners, TemplateUpdater, external_fee_interval};
+use crate::template::Template;
+use crate::template_updater::{Miners, TemplateUpdater, external_fee_interval};
 
 /// Interval at which the mempool and the clock are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,6 +4,7 @@ use std::collections::{HashSet, VecDeque};
 use std::mem;
 use std::sync::Arc;
 
+use quarry_chain::PreparedBlock;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, BlockHeader, PubkeyHash, Target};
 use serde_json::{Value, json};
@@ -11,9 +12,8 @@ use serde_json::{Value, json};
 use super::difficulty::Difficulty;
 use super::limits::{MAX_JOBS, MAX_SHARES};
 use super::protocol::{Code, EXTRA_NONCE2_LEN, Rejection, Submission};
-use crate::chain::PreparedBlock;
-use crate::miner::coinbase::{Coinbase, EXTRA_NONCE_LEN};
-use crate::miner::template::Template;
+use crate::coinbase::{Coinbase, EXTRA_NONCE_LEN};
+use crate::template::Template;
 
 /// Length in bytes of `extranonce1`, the part of the extra nonce that is unique per connection.
 pub(super) const EXTRA_NONCE1_LEN: usize = EXTRA_NONCE_LEN - EXTRA_NONCE2_LEN;

@@ -47,5 +47,4 @@ pub use fuzzing::{SessionHarness, SessionReply};
 pub use payout::Payouts;
 pub use protocol::check_line;
 pub use server::{StratumConfig, StratumHandle, serve};
-pub use stats::StratumInfo;
-pub(crate) use stats::WorkerInfo;
+pub use stats::{StratumInfo, WorkerInfo};

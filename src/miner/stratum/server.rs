@@ -6,9 +6,12 @@ use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use quarry_chain::{BlockAccepted, ChainHandle, Clock};
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::sync::lock;
 use quarry_core::util::{LogLimiter, log};
+use quarry_http::reject_connection;
+use quarry_mempool::MempoolHandle;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
@@ -24,9 +27,6 @@ use super::payout::Payouts;
 use super::session::FoundBlock;
 use super::slot::Slot;
 use super::stats::{Stats, StratumInfo, WorkerInfo};
-use crate::chain::{BlockAccepted, ChainHandle, Clock};
-use crate::http::reject_connection;
-use crate::mempool::MempoolHandle;
 
 /// Backoff after a failed `accept` (usually "too many open files"), so that the loop does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -63,12 +63,12 @@ impl StratumHandle {
     }
 
     /// Returns per-worker statistics, sorted by name.
-    pub(crate) fn workers(&self) -> Vec<WorkerInfo> {
+    pub fn workers(&self) -> Vec<WorkerInfo> {
         self.stats.list(self.started.elapsed())
     }
 
     /// Enables or disables sending jobs, for example during initial block download.
-    pub(crate) fn set_enabled(&self, enabled: bool) {
+    pub fn set_enabled(&self, enabled: bool) {
         self.enabled.send_replace(enabled);
     }
 }
@@ -341,12 +341,12 @@ mod tests {
     use std::io::Read;
     use std::net::Ipv4Addr;
 
+    use quarry_chain::testing::TestChain;
     use quarry_core::primitives::Block;
 
     use super::super::limits::SHARE_TIMEOUT;
     use super::*;
-    use crate::chain::testing::TestChain;
-    use crate::miner::testing::{Node, TEST_TIMEOUT};
+    use crate::testing::{Node, TEST_TIMEOUT};
 
     fn slot(began: Duration) -> Arc<Slot> {
         Arc::new(Slot::new(began, CancellationToken::new()))
@@ -511,7 +511,7 @@ mod tests {
         };
         for height in 1..4 {
             for block in siblings(parent()) {
-                let (block, worker) = (crate::chain::PreparedBlock::mined(block), "worker".into());
+                let (block, worker) = (quarry_chain::PreparedBlock::mined(block), "worker".into());
                 runtime.block_on(Arc::clone(&submitter).submit(FoundBlock { block, worker }));
             }
             assert_eq!(chain.reader().tip().height, height);

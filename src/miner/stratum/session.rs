@@ -8,6 +8,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quarry_chain::PreparedBlock;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::PubkeyHash;
 use serde_json::{Value, json};
@@ -20,7 +21,6 @@ use super::protocol::{
     self, Call, Code, EXTRA_NONCE2_LEN, Extension, Rejection, Request, Submission,
 };
 use super::vardiff::Vardiff;
-use crate::chain::PreparedBlock;
 
 /// Version bits that miners may roll (BIP320).
 const ROLLABLE: u32 = 0x1fff_e000;

@@ -17,7 +17,7 @@ const TIME_CONSTANT: Duration = Duration::from_secs(120);
 
 /// Statistics of one Stratum worker.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct WorkerInfo {
+pub struct WorkerInfo {
     /// The name given in `mining.authorize`.
     pub name: String,
     /// The worker's payout address.
@@ -41,7 +41,7 @@ pub(crate) struct WorkerInfo {
     /// Number of blocks found too late to become the tip.
     pub stale_blocks: u64,
     /// The highest difficulty achieved by any share's hash.
-    pub(crate) best_share: f64,
+    pub best_share: f64,
     /// Unix time of the most recent accepted share, in seconds.
     pub last_share: Option<u64>,
 }

@@ -2,9 +2,9 @@
 //! encoded transaction count grows.
 
 use quarry_core::primitives::UncheckedAmount;
+use quarry_mempool::Policy;
 
 use super::*;
-use crate::mempool::Policy;
 
 /// Returns a node whose block 1 has `count` coinbase outputs to test key 1, and their outpoints.
 fn with_coins(max_block_size: u32, count: usize) -> (Node, Vec<OutPoint>) {

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quarry_chain::testing::key_hash;
 use quarry_core::primitives::BlockHash;
 
-use crate::chain::testing::key_hash;
-use crate::miner::testing::{Node, config, join, mine, sleep_briefly};
-use crate::miner::{
+use crate::testing::{Node, config, join, mine, sleep_briefly};
+use crate::{
     GenerateError, GenerateOptions, GuestMining, MinerConfig, MinerHandle, MinerTask,
     generate_block_throttled, generate_throttled,
 };

@@ -7,13 +7,13 @@ mod template;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use quarry_chain::BlockAccepted;
+use quarry_chain::testing::{TestChain, coinbase_coin, key_hash, pay};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{BlockHash, COIN, Encode, OutPoint, Transaction};
 
 use super::testing::Node;
 use super::*;
-use crate::chain::BlockAccepted;
-use crate::chain::testing::{TestChain, coinbase_coin, key_hash, pay};
 
 #[test]
 fn generated_blocks_include_mempool_transactions_and_fees() {

@@ -7,9 +7,9 @@ use quarry_core::consensus::{ChainSpec, ParentContext, required_bits};
 use quarry_core::primitives::{
     Amount, BlockHeader, CompactTarget, Encode, PubkeyHash, Transaction, Txid, merkle_root,
 };
+use quarry_mempool::TemplateTx;
 
-use crate::mempool::TemplateTx;
-use crate::miner::{Template, TemplateError};
+use crate::{Template, TemplateError};
 
 fn parent(spec: &ChainSpec) -> ParentContext {
     let genesis = spec.genesis_block();

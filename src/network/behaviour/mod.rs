@@ -22,7 +22,7 @@ use super::peers::ConnectionGate;
 use super::req_resp::{Codec, Version, info};
 use super::transport::{self, Bandwidth, NetworkKey, Shaper};
 use super::{Config, NetworkError};
-use crate::network::relay::gossip::{self, InboundQuota, Topics};
+use crate::relay::gossip::{self, InboundQuota, Topics};
 use crate::wire::Protocol;
 
 /// All protocols of the node.

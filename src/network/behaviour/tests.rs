@@ -11,11 +11,11 @@ use libp2p::{PeerId, Swarm};
 use quarry_core::primitives::{BlockHash, ChainId};
 
 use super::{Behaviour, BehaviourEvent, build};
-use crate::network::Config;
-use crate::network::limits::max_streams;
-use crate::network::req_resp::{Envelope, Version};
-use crate::network::testing::listen;
-use crate::network::transport::{Bandwidth, Shaper};
+use crate::Config;
+use crate::limits::max_streams;
+use crate::req_resp::{Envelope, Version};
+use crate::testing::listen;
+use crate::transport::{Bandwidth, Shaper};
 use crate::wire::{
     BlockTransactionsRequest, HeadersRequest, MempoolRequest, Protocol, Request, Response,
 };

@@ -7,13 +7,13 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use libp2p::{PeerId, identify};
+use quarry_chain::ChainReader;
 use quarry_core::util::format;
 
-use crate::chain::ChainReader;
-use crate::network::Condition;
-use crate::network::context::Context;
-use crate::network::discovery::ip_of;
-use crate::network::req_resp::info;
+use crate::Condition;
+use crate::context::Context;
+use crate::discovery::ip_of;
+use crate::req_resp::info;
 
 /// How long the tips differ before the first request, and the pause between requests. A block
 /// normally propagates much faster.
@@ -131,8 +131,9 @@ pub(crate) fn future_tip(reader: &ChainReader, now: u64, flags: &str) -> Option<
 mod tests {
     use std::sync::atomic::Ordering;
 
+    use quarry_chain::testing::TestChain;
+
     use super::*;
-    use crate::chain::testing::TestChain;
 
     #[test]
     fn invalidating_the_named_block_removes_exactly_the_future_blocks() {

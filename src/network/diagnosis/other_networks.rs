@@ -11,12 +11,12 @@ use itertools::Itertools;
 use libp2p::{Multiaddr, PeerId, identify};
 use quarry_core::consensus::ChainSpec;
 
-use crate::network::context::Context;
-use crate::network::discovery::{ip_of, is_quic, socket_text, with_listen_port};
-use crate::network::limits::INCOMPATIBLE_PEER_TIMEOUT;
-use crate::network::peers::Dialer;
-use crate::network::req_resp::info;
-use crate::network::{Condition, Invitation};
+use crate::context::Context;
+use crate::discovery::{ip_of, is_quic, socket_text, with_listen_port};
+use crate::limits::INCOMPATIBLE_PEER_TIMEOUT;
+use crate::peers::Dialer;
+use crate::req_resp::info;
+use crate::{Condition, Invitation};
 
 /// Nodes that are remembered. Anyone can add one, which replaces the oldest.
 const MAX_NODES: usize = 32;

@@ -7,14 +7,14 @@ use libp2p::multiaddr::Protocol;
 use quarry_core::util::{log, millis};
 use tokio::sync::watch;
 
-use crate::network::context::Context;
-use crate::network::discovery::driver::Discovery;
-use crate::network::discovery::peer_id_of;
-use crate::network::peers::driver::bans::BanManager;
-use crate::network::sync::PeerChains;
-use crate::network::sync::driver::SyncDriver;
-use crate::network::transport::Bandwidth;
-use crate::network::{NetworkMetrics, NetworkStatus, PeerInfo, SyncProgress};
+use crate::context::Context;
+use crate::discovery::driver::Discovery;
+use crate::discovery::peer_id_of;
+use crate::peers::driver::bans::BanManager;
+use crate::sync::PeerChains;
+use crate::sync::driver::SyncDriver;
+use crate::transport::Bandwidth;
+use crate::{NetworkMetrics, NetworkStatus, PeerInfo, SyncProgress};
 
 /// Logs the progress of a sync, if one is running.
 pub(crate) fn log_sync(progress: SyncProgress) {

@@ -25,7 +25,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 use super::multiaddr::{ip_of, is_dialable, peer_id_of, strip_peer_id};
 use super::multicast::{MDNS_PORT, share_port};
 use super::without_streams::without_streams;
-use crate::network::limits::{MAX_MDNS_PEERS, MDNS_QUERY, MDNS_TTL};
+use crate::limits::{MAX_MDNS_PEERS, MDNS_QUERY, MDNS_TTL};
 
 const GROUP: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0xfb);
 /// The size of libp2p's receive buffer.

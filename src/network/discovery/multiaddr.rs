@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 
-use crate::network::error::AddressError;
+use crate::error::AddressError;
 use quarry_core::util::input::excerpt;
 
 /// Maximum length of an address string. A host name has up to 253 bytes and a peer ID 52.

@@ -12,7 +12,7 @@ use quarry_core::util::log;
 use socket2::{Domain, Socket, Type};
 
 use super::multiaddr::{ip_of, is_dialable};
-use crate::network::Condition;
+use crate::Condition;
 
 pub(super) const MDNS_PORT: u16 = 5353;
 const MDNS_GROUP: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(224, 0, 0, 251), MDNS_PORT);

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::network::transport::ByteCounts;
+use crate::transport::ByteCounts;
 
 /// How long after its last byte a peer counts as alive. This exceeds the 20 s between the pings of a
 /// peer whose pings time out, and is below the 30 s after which our second ping has failed.
@@ -50,7 +50,7 @@ impl LinkActivity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     fn counts(received: u64, sent: u64) -> ByteCounts {
         ByteCounts {

@@ -12,7 +12,7 @@ use ipnet::{IpNet, ipv4_mask_to_prefix};
 use libp2p::PeerId;
 use serde::{Deserialize, Serialize};
 
-use crate::network::error::AddressError;
+use crate::error::AddressError;
 use quarry_core::util::input::excerpt;
 
 /// Maximum bans; the earliest to expire is evicted.

@@ -11,7 +11,7 @@ use std::collections::{HashMap, HashSet};
 use libp2p::PeerId;
 use libp2p::swarm::ConnectionId;
 
-use crate::network::limits::{
+use crate::limits::{
     INBOUND_OVERFLOW, MAX_INBOUND, MAX_OUTBOUND, MAX_PENDING_INBOUND, MAX_PENDING_OUTBOUND,
     MAX_PER_PEER,
 };

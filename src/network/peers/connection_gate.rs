@@ -18,14 +18,14 @@ use libp2p::swarm::{
     THandlerOutEvent, ToSwarm, dummy,
 };
 use libp2p::{Multiaddr, PeerId};
+use quarry_chain::{Clock, system_clock};
 
 use super::connection_counts::{ConnectionCounts, Denied, Direction};
 use super::eviction::{HOST, SUBNET, prefix};
 use super::{BanTarget, Subnet};
-use crate::chain::{Clock, system_clock};
-use crate::network::discovery::{ip_of, is_local};
-use crate::network::limits::{MAX_EARNED_PENDING, MAX_PENDING_PER_IP, MAX_PENDING_PER_SUBNET};
-use crate::network::transport::Handshakes;
+use crate::discovery::{ip_of, is_local};
+use crate::limits::{MAX_EARNED_PENDING, MAX_PENDING_PER_IP, MAX_PENDING_PER_SUBNET};
+use crate::transport::Handshakes;
 
 /// Maximum number of blocked peers, and of blocked subnets. The earliest to expire is evicted.
 const MAX_BLOCKED: usize = 1_000;

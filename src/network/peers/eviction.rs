@@ -11,7 +11,7 @@ use std::time::Duration;
 use ipnet::IpNet;
 use itertools::Itertools;
 
-use crate::network::discovery::is_local;
+use crate::discovery::is_local;
 
 /// The (IPv4, IPv6) prefix lengths of one netgroup, one subnet and one host.
 const NETGROUP: (u8, u8) = (16, 32);
@@ -59,7 +59,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     fn candidate(peer: usize, ip: IpAddr) -> EvictionCandidate<usize> {
         EvictionCandidate {

@@ -6,7 +6,7 @@ use std::{fs, io};
 use libp2p::identity::{KeyType, Keypair};
 use quarry_core::os::files::{Readers, write_atomic};
 
-use crate::network::NetworkError;
+use crate::NetworkError;
 
 /// Loads the key from `path`, or generates and saves one if the file is missing.
 ///
@@ -30,7 +30,7 @@ pub(crate) fn load_or_create(path: &Path) -> Result<Keypair, NetworkError> {
 ///
 /// # Errors
 /// [`NetworkError::File`] or [`NetworkError::BadIdentity`], as at startup.
-pub(crate) fn check_identity(path: &Path) -> Result<(), NetworkError> {
+pub fn check_identity(path: &Path) -> Result<(), NetworkError> {
     load(path).map(drop)
 }
 

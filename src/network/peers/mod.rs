@@ -27,7 +27,7 @@ pub(super) use connection_gate::ConnectionGate;
 pub(super) use dialer::{Dialer, DisconnectReason, Rejection, Source, TargetId};
 pub(super) use eviction::evict;
 pub(super) use finder::{PeerFinder, wants_addresses};
-pub(crate) use identity::check_identity;
+pub use identity::check_identity;
 pub(super) use identity::load_or_create as load_or_create_identity;
 pub(crate) use score::{BanAction, Misbehavior, Scores};
 pub(super) use slots::select_surplus;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 
-use crate::network::sync::SyncMisbehavior;
+use crate::sync::SyncMisbehavior;
 
 /// The score at which a peer is banned.
 const BAN_AT: f64 = 100.0;

@@ -4,8 +4,8 @@ use std::hash::{BuildHasher, Hash};
 
 use itertools::Itertools;
 
-use crate::network::discovery::NetGroup;
-use crate::network::limits::MAX_OUTBOUND;
+use crate::discovery::NetGroup;
+use crate::limits::MAX_OUTBOUND;
 
 /// Outbound slots kept free for redialing lost peers.
 const SPARE: usize = 2;
@@ -38,7 +38,7 @@ mod tests {
     use std::hash::RandomState;
 
     use super::*;
-    use crate::network::limits::OUTBOUND_TARGET;
+    use crate::limits::OUTBOUND_TARGET;
 
     /// P15: outbound connections above the target must eventually be closed.
     ///

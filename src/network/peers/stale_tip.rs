@@ -38,7 +38,7 @@ mod tests {
     use quarry_core::util::millis;
 
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     /// Covers scenario P15.
     #[test]

@@ -12,12 +12,12 @@ use quarry_core::util::TokenBucket;
 use super::activity::LinkActivity;
 use super::dialer::DisconnectReason;
 use super::eviction::EvictionCandidate;
-use crate::network::discovery::{NetGroup, ip_of, is_local, socket_text};
-use crate::network::limits::{
+use crate::discovery::{NetGroup, ip_of, is_local, socket_text};
+use crate::limits::{
     HANDSHAKE_TIMEOUT, addresses_quota, block_transactions_quota, chain_quota, ignored_quota,
     mempool_quota, status_quota,
 };
-use crate::network::sync::{PeerKey, PeerStatus};
+use crate::sync::{PeerKey, PeerStatus};
 use crate::wire::Status;
 
 /// If a public outbound peer disconnects within this time, we assume that it had no free slot.

@@ -11,8 +11,8 @@ use std::time::Duration;
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::TokenBucket;
 
-use crate::network::limits::{STALL_TIMEOUT, comparisons_quota, mempool_quota};
-use crate::network::sync::PeerKey;
+use crate::limits::{STALL_TIMEOUT, comparisons_quota, mempool_quota};
+use crate::sync::PeerKey;
 use crate::wire::MempoolCursor;
 
 /// Delay of a comparison that follows a failure. What was missing is often on its way.
@@ -239,7 +239,7 @@ impl MempoolSync {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     const OURS: u64 = 1;
     const TIP: BlockHash = BlockHash::from_bytes([1; 32]);

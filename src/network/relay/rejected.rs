@@ -5,8 +5,7 @@ use std::hash::RandomState;
 
 use hashlink::LinkedHashMap;
 use quarry_core::primitives::{BlockHash, Txid};
-
-use crate::mempool::RejectError;
+use quarry_mempool::RejectError;
 
 /// Maximum transactions remembered, in about 10 MB. The oldest is forgotten first, and may then be
 /// downloaded again.

@@ -12,7 +12,7 @@ use libp2p::{StreamProtocol, request_response};
 use super::deadline::Deadline;
 use super::message::{Envelope, Received, Version};
 use super::meter::ReceivedBytes;
-use crate::network::limits::request_timeout;
+use crate::limits::request_timeout;
 use crate::wire::{Protocol, Request, Response, WireError};
 
 /// Growth increment of the read buffer, in bytes.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-use crate::network::limits::MinRate;
+use crate::limits::MinRate;
 
 /// Two transfers can share the slowest shaped link. A lower rate would let a peer hold memory
 /// longer.
@@ -41,7 +41,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     /// Runs up to 30 steps of 20 ms and `bytes` each, with an initial timeout of 200 ms.
     async fn transfer(bytes: usize) -> io::Result<()> {

@@ -6,26 +6,24 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 use libp2p::request_response::{InboundRequestId, ResponseChannel};
+use quarry_chain::ChainReader;
 use quarry_core::primitives::Block;
 use quarry_core::util::log;
 
 use super::uploads::{Upload, UploadBudget};
-use crate::chain::ChainReader;
-use crate::network::NetworkError;
-use crate::network::context::{Context, response_bytes};
-use crate::network::discovery::NetGroup;
-use crate::network::limits::{
-    MAX_DEFERRAL, MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost,
-};
-use crate::network::peers::{Misbehavior, Peer};
-use crate::network::relay::compact::{CompactBlocks, pick};
-use crate::network::relay::driver::mempool_responses;
-use crate::network::req_resp::{
+use crate::NetworkError;
+use crate::context::{Context, response_bytes};
+use crate::discovery::NetGroup;
+use crate::limits::{MAX_DEFERRAL, MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost};
+use crate::peers::{Misbehavior, Peer};
+use crate::relay::compact::{CompactBlocks, pick};
+use crate::relay::driver::mempool_responses;
+use crate::req_resp::{
     BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Ticket,
 };
-use crate::network::sync::PeerKey;
-use crate::network::sync::driver::block_responses;
-use crate::network::task_result::TaskResult;
+use crate::sync::PeerKey;
+use crate::sync::driver::block_responses;
+use crate::task_result::TaskResult;
 use crate::wire::limits::{MAX_BLOCK_BYTES, MAX_HEADERS};
 use crate::wire::{
     BlockTransactionsRequest, HeadersRequest, MempoolRequest, Protocol, Request, Response,
@@ -329,8 +327,8 @@ mod tests {
     use quarry_core::primitives::{BlockHash, ChainId, Work};
 
     use super::*;
-    use crate::network::discovery::socket_address;
-    use crate::network::peers::{Connection, PeerTable};
+    use crate::discovery::socket_address;
+    use crate::peers::{Connection, PeerTable};
     use crate::wire::Status;
     use crate::wire::limits::MAX_BLOCKS;
 

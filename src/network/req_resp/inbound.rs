@@ -9,8 +9,8 @@ use quarry_core::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, Txi
 
 use super::budget::{ResponseBudget, SizeRange, Ticket};
 use super::message::Version;
-use crate::network::discovery::NetGroup;
-use crate::network::sync::PeerKey;
+use crate::discovery::NetGroup;
+use crate::sync::PeerKey;
 use crate::wire::limits::{
     BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_MEMPOOL_IDS, MAX_MEMPOOL_PAGE_BYTES,
 };
@@ -219,9 +219,10 @@ impl InboundRequests {
 
 #[cfg(test)]
 mod tests {
+    use quarry_chain::testing::TestChain;
+
     use super::*;
-    use crate::chain::testing::TestChain;
-    use crate::network::limits::MAX_SERVING_BYTES;
+    use crate::limits::MAX_SERVING_BYTES;
     use crate::wire::limits::{MAX_BLOCK_BYTES, MAX_BLOCKS};
 
     #[test]

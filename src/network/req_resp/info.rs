@@ -125,7 +125,9 @@ mod tests {
         let mut spec = ChainSpec::regtest();
         spec.name = "n".repeat(32);
         spec.genesis.message = "\u{1}".repeat(75);
-        let spec = crate::miner::mine_genesis(spec);
+        let mut header = spec.genesis_block().header;
+        quarry_chain::testing::solve(&mut header);
+        spec.genesis.nonce = header.nonce;
         let text = spec.to_toml();
         assert_eq!(
             read(text.as_bytes()).unwrap(),

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::network::limits::{MinRate, STALL_TIMEOUT};
-use crate::network::sync::Progress;
+use crate::limits::{MinRate, STALL_TIMEOUT};
+use crate::sync::Progress;
 
 /// The slowest link whose download is not given to another peer as well. With a lower rate, a peer
 /// could delay a block for less effort.
@@ -83,7 +83,7 @@ impl ResponseMeter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     /// The time in ms at which a response is first behind, if `arrives` gives the bytes of each tick.
     fn behind_at(round_trip: u64, arrives: impl Fn(u64) -> usize) -> Option<u64> {

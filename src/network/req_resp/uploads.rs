@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use quarry_chain::ChainReader;
 use quarry_core::util::TokenBucket;
 
-use crate::chain::ChainReader;
-use crate::network::limits::{chain_quota, old_blocks_quota};
-use crate::network::req_resp::Query;
+use crate::limits::{chain_quota, old_blocks_quota};
+use crate::req_resp::Query;
 
 /// The depth from which a block is old.
 const RECENT_BLOCKS: u32 = 288;
@@ -73,9 +73,10 @@ impl UploadBudget {
 
 #[cfg(test)]
 mod tests {
+    use quarry_chain::testing::TestChain;
+
     use super::*;
-    use crate::chain::testing::TestChain;
-    use crate::network::req_resp::Version;
+    use crate::req_resp::Version;
 
     #[test]
     fn old_blocks_have_a_daily_budget_that_leaves_recent_ones_available() {

@@ -16,42 +16,44 @@ use futures::StreamExt;
 use libp2p::request_response::{self, InboundRequestId, Message, OutboundFailure, ResponseChannel};
 use libp2p::swarm::SwarmEvent;
 use libp2p::{PeerId, identify};
-use quarry_core::util::log;
-pub(crate) use start::{
-    canonical_peer_address, check_config, check_external_address, check_peer_address,
+use quarry_chain::events::{
+    ChainEvent, Event as NodeEvent, EventReader, Lagged, MempoolEvent, Published,
 };
-pub use start::{check_free, start};
+use quarry_core::util::log;
+pub use start::{
+    canonical_peer_address, check_config, check_external_address, check_free, check_peer_address,
+    start,
+};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::events::{ChainEvent, Event as NodeEvent, EventReader, Lagged, MempoolEvent, Published};
-use crate::network::behaviour::BehaviourEvent;
-use crate::network::context::{Context, Effect, Outgoing};
-use crate::network::diagnosis::Diagnoser;
-use crate::network::diagnosis::reporter::Reporter;
-use crate::network::discovery::driver::dialing::DialManager;
-use crate::network::discovery::driver::{self as discovery, Discovery};
-use crate::network::handle::Command;
-use crate::network::peers::driver::allowed::AllowList;
-use crate::network::peers::driver::bans::{self, BanManager};
-use crate::network::peers::driver::connections::{self, ConnectionManager};
-use crate::network::peers::driver::inbound_slots;
-use crate::network::peers::driver::status_exchange::{self, StatusExchange};
-use crate::network::peers::{Misbehavior, Peer, Source};
-use crate::network::relay::compact::{Action as CompactAction, CompactBlocks, ReconstructionId};
-use crate::network::relay::driver::compact::is_other_peer_ahead;
-use crate::network::relay::driver::mempool_sync::{self, MempoolSyncDriver};
-use crate::network::relay::driver::{self as relay, BlockRelay, CompactDriver, TransactionRelay};
-use crate::network::relay::gossip::{Inbox, Kind};
-use crate::network::req_resp::driver::{RequestServer, check_limits, grants_compact_block};
-use crate::network::req_resp::{Envelope, Query, Received, Version, info};
-use crate::network::sync::driver::{SyncDriver, chain_up_to, startup};
-use crate::network::sync::{BlockValidationResult, RequestFailure, SyncEvent};
-use crate::network::task_result::TaskResult;
-use crate::network::timer::Timer;
-use crate::network::{AllowedPeer, NetworkError};
+use crate::behaviour::BehaviourEvent;
+use crate::context::{Context, Effect, Outgoing};
+use crate::diagnosis::Diagnoser;
+use crate::diagnosis::reporter::Reporter;
+use crate::discovery::driver::dialing::DialManager;
+use crate::discovery::driver::{self as discovery, Discovery};
+use crate::handle::Command;
+use crate::peers::driver::allowed::AllowList;
+use crate::peers::driver::bans::{self, BanManager};
+use crate::peers::driver::connections::{self, ConnectionManager};
+use crate::peers::driver::inbound_slots;
+use crate::peers::driver::status_exchange::{self, StatusExchange};
+use crate::peers::{Misbehavior, Peer, Source};
+use crate::relay::compact::{Action as CompactAction, CompactBlocks, ReconstructionId};
+use crate::relay::driver::compact::is_other_peer_ahead;
+use crate::relay::driver::mempool_sync::{self, MempoolSyncDriver};
+use crate::relay::driver::{self as relay, BlockRelay, CompactDriver, TransactionRelay};
+use crate::relay::gossip::{Inbox, Kind};
+use crate::req_resp::driver::{RequestServer, check_limits, grants_compact_block};
+use crate::req_resp::{Envelope, Query, Received, Version, info};
+use crate::sync::driver::{SyncDriver, chain_up_to, startup};
+use crate::sync::{BlockValidationResult, RequestFailure, SyncEvent};
+use crate::task_result::TaskResult;
+use crate::timer::Timer;
 use crate::wire::{Protocol, Request, Response};
+use crate::{AllowedPeer, NetworkError};
 
 /// Interval of peer maintenance: dials, polls and timeouts that are measured in seconds.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
@@ -778,7 +780,6 @@ impl Service {
             }
             #[cfg(test)]
             Command::ExhaustSideBlocks => self.blocks.side_blocks.charge(1 << 30),
-            #[cfg(test)]
             Command::Panic => panic!("boo in the network"),
         }
     }

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
+use quarry_chain::ChainHandle;
 use quarry_core::os::pod::is_replica;
 use quarry_core::util::log;
+use quarry_mempool::MempoolHandle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -19,19 +21,17 @@ use super::{
     Discovery, MAINTENANCE_INTERVAL, MempoolSyncDriver, Reporter, RequestServer, SAVE_INTERVAL,
     Service, StatusExchange, TransactionRelay,
 };
-use crate::chain::ChainHandle;
-use crate::mempool::MempoolHandle;
-use crate::network::context::{Context, Startup};
-use crate::network::controls::check_length;
-use crate::network::discovery::{PeerStore, Route, is_dialable, quic_address, socket_address};
-use crate::network::limits::COMMAND_BUFFER;
-use crate::network::peers::{Dialer, Source, load_or_create_identity};
-use crate::network::relay::gossip::Inbox;
-use crate::network::sync::PeerChains;
-use crate::network::sync::driver::{SnapshotSource, SyncDriver};
-use crate::network::timer::Timer;
-use crate::network::transport::{Bandwidth, NetworkKey, Shaper, check_quic, short_reason};
-use crate::network::{
+use crate::context::{Context, Startup};
+use crate::controls::check_length;
+use crate::discovery::{PeerStore, Route, is_dialable, quic_address, socket_address};
+use crate::limits::COMMAND_BUFFER;
+use crate::peers::{Dialer, Source, load_or_create_identity};
+use crate::relay::gossip::Inbox;
+use crate::sync::PeerChains;
+use crate::sync::driver::{SnapshotSource, SyncDriver};
+use crate::timer::Timer;
+use crate::transport::{Bandwidth, NetworkKey, Shaper, check_quic, short_reason};
+use crate::{
     AddressError, Config, ControlError, Controls, Diagnosis, NetworkError, NetworkHandle,
     NetworkMetrics, NetworkStatus, behaviour,
 };
@@ -79,7 +79,7 @@ impl Validated {
 }
 
 /// Fails if [`start`] would reject a setting or the network key. Changes nothing.
-pub(crate) fn check_config(config: &Config) -> Result<(), NetworkError> {
+pub fn check_config(config: &Config) -> Result<(), NetworkError> {
     Validated::new(config).map(drop)
 }
 
@@ -266,12 +266,12 @@ fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> 
 ///
 /// # Errors
 /// [`AddressError`] with the input and the reason.
-pub(crate) fn check_peer_address(text: &str) -> Result<(), AddressError> {
+pub fn check_peer_address(text: &str) -> Result<(), AddressError> {
     Route::parse(text).map(drop)
 }
 
 /// Returns a peer address in the form in which [`NetworkHandle::added_peers`] lists it.
-pub(crate) fn canonical_peer_address(text: &str) -> Option<String> {
+pub fn canonical_peer_address(text: &str) -> Option<String> {
     Route::parse(text).ok().map(|route| route.to_string())
 }
 
@@ -279,7 +279,7 @@ pub(crate) fn canonical_peer_address(text: &str) -> Option<String> {
 ///
 /// # Errors
 /// [`NetworkError::External`] with the input and the reason.
-pub(crate) fn check_external_address(text: &str) -> Result<(), NetworkError> {
+pub fn check_external_address(text: &str) -> Result<(), NetworkError> {
     external_addresses(&[text.to_owned()]).map(drop)
 }
 

@@ -10,12 +10,12 @@ use quarry_core::util::millis;
 use tokio::time::{Instant, Sleep};
 
 use super::Service;
-use crate::network::context::Outgoing;
-use crate::network::diagnosis::reporter;
-use crate::network::discovery::driver::{self as discovery, dialing};
-use crate::network::peers::driver::{bans, connections, inbound_slots, status_exchange};
-use crate::network::relay::compact::CompactBlocks;
-use crate::network::relay::driver::liveness;
+use crate::context::Outgoing;
+use crate::diagnosis::reporter;
+use crate::discovery::driver::{self as discovery, dialing};
+use crate::peers::driver::{bans, connections, inbound_slots, status_exchange};
+use crate::relay::compact::CompactBlocks;
+use crate::relay::driver::liveness;
 
 /// Interval of the fast ticks.
 const TICK: Duration = Duration::from_millis(100);

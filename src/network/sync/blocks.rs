@@ -16,7 +16,7 @@ use super::types::{
     SyncAction, SyncMisbehavior,
 };
 use super::unavailable_blocks::UnavailableBlocks;
-use crate::network::limits::{STALL_TIMEOUT, blocks_request_cost};
+use crate::limits::{STALL_TIMEOUT, blocks_request_cost};
 use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_BLOCKS};
 
 /// Interval at which another of several equal peers is preferred. An idle TCP connection

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::network::limits::{MinRate, STALL_TIMEOUT};
+use crate::limits::{MinRate, STALL_TIMEOUT};
 
 /// Block requests that are always allowed: one in transit, and one being served.
 const MIN_REQUESTS: usize = 2;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use itertools::Itertools;
+use quarry_chain::PreparedBlock;
 use quarry_core::primitives::{BlockHash, CoinHasher};
 
 use super::timeouts::retry_after;
 use super::types::{Download, PeerKey};
-use crate::chain::PreparedBlock;
 
 /// Maximum bytes of blocks and signature hints buffered or in flight. The next block in order is
 /// always fetched.

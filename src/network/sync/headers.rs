@@ -14,7 +14,7 @@ use super::types::{
     BetterChain, HeadersValidationResult, IBD_THRESHOLD, PeerKey, PeerStatus, SyncAction,
     SyncMisbehavior,
 };
-use crate::network::limits::REQUEST_COST;
+use crate::limits::REQUEST_COST;
 use crate::wire::limits::{MAX_HEADERS, MAX_LOCATOR};
 
 /// Maximum concurrent header requests to peers that claim more work. Two, so that one lying or slow

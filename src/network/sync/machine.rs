@@ -17,7 +17,7 @@ use super::types::{
     BetterChain, CandidateTips, ChainSnapshot, PeerChains, PeerKey, PeerStatus, RequestFailure,
     RequestId, SyncAction, SyncEvent, SyncMisbehavior,
 };
-use crate::network::limits::STALL_TIMEOUT;
+use crate::limits::STALL_TIMEOUT;
 
 /// Sizes of the collections in a [`Sync`] that peers can cause to grow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

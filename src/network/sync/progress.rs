@@ -3,12 +3,12 @@
 
 use std::fmt::{self, Display};
 
+use quarry_chain::ChainReader;
 use quarry_core::primitives::{BlockHeader, Work};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::types::{BetterChain, IBD_THRESHOLD, PeerChains, PeerStatus};
-use crate::chain::ChainReader;
 
 /// Why the node is behind, if it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -138,8 +138,9 @@ impl Display for SyncProgress {
 
 #[cfg(test)]
 mod tests {
+    use quarry_chain::testing::TestChain;
+
     use super::*;
-    use crate::chain::testing::TestChain;
 
     /// A chain of 20 blocks. Each of them, and the genesis block, has the work 2.
     fn chain() -> TestChain {

@@ -11,7 +11,7 @@ use super::claim::Claim;
 use super::presync::HeadersPresync;
 use super::timeouts::{Deadline, stall_timeout};
 use super::types::{ChainSnapshot, PeerKey, PeerStatus, RequestId, SyncAction, SyncMisbehavior};
-use crate::network::limits::{STALL_TIMEOUT, chain_quota};
+use crate::limits::{STALL_TIMEOUT, chain_quota};
 
 /// Safety bound on requests in flight, far above what the download windows allow.
 const MAX_REQUESTS: usize = 512;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::network::limits::STALL_TIMEOUT;
+use crate::limits::STALL_TIMEOUT;
 
 /// Each stall doubles the timeout, up to 2 s × 2^5 = 64 s.
 const MAX_DOUBLINGS: u32 = 5;

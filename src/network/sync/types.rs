@@ -1,9 +1,9 @@
 //! The events, actions and data types of the sync state machine.
 
+use quarry_chain::PreparedBlock;
 use quarry_core::primitives::{BlockHash, BlockHeader, Work};
 
 use super::presync::HeadersPresync;
-use crate::chain::PreparedBlock;
 use crate::wire::CompactBlock;
 
 /// Identifies a connected peer. Keys are never reused.

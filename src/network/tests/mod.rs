@@ -9,15 +9,15 @@ mod tip_reports;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_chain::testing::TestChain;
 use quarry_core::primitives::BlockHash;
+use quarry_mempool::testing::Running;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::testing::TestChain;
-use crate::mempool::testing::Running;
-use crate::network::testing::ms;
-use crate::network::{AllowedPeer, BanTarget, Config, Controls, NetworkHandle, PeerInfo, start};
+use crate::testing::ms;
+use crate::{AllowedPeer, BanTarget, Config, Controls, NetworkHandle, PeerInfo, start};
 
 /// Upper bound on every wait, to turn a hang into a failure.
 const TIMEOUT: Duration = Duration::from_secs(120);

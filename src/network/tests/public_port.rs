@@ -4,9 +4,9 @@ use std::io::Read;
 use std::net::TcpStream;
 
 use super::*;
-use crate::network::discovery::{socket_text, strip_peer_id};
-use crate::network::handle::Command;
-use crate::network::{Invitation, fetch_spec};
+use crate::discovery::{socket_text, strip_peer_id};
+use crate::handle::Command;
+use crate::{Invitation, fetch_spec};
 
 #[test]
 fn first_attempt_to_join_succeeds_beside_200_idle_connections() {

@@ -1,7 +1,7 @@
 //! A node whose inbound slots are all in use.
 
 use super::{Node, follow, until};
-use crate::network::{Invitation, fetch_spec};
+use crate::{Invitation, fetch_spec};
 
 fn hub(slots: usize) -> Node {
     Node::start(None, |config| config.inbound_slots = slots)

@@ -11,8 +11,8 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::Work;
 
 use super::*;
-use crate::network::behaviour::{self, BehaviourEvent};
-use crate::network::transport::{Bandwidth, Shaper};
+use crate::behaviour::{self, BehaviourEvent};
+use crate::transport::{Bandwidth, Shaper};
 use crate::wire::{Response, Status};
 
 impl Node {

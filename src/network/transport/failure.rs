@@ -9,8 +9,8 @@ use libp2p::core::transport::TransportError;
 use libp2p::swarm::DialError;
 use thiserror::Error;
 
-use crate::network::discovery::is_quic;
-use crate::network::limits::DIAL_TIMEOUT;
+use crate::discovery::is_quic;
+use crate::limits::DIAL_TIMEOUT;
 use quarry_core::util::input::truncate;
 
 /// The root cause of a failed TCP connection.

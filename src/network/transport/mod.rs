@@ -30,7 +30,7 @@ use failure::TcpError;
 use muxer::Yamux;
 
 pub(super) use bandwidth::Bandwidth;
-pub(crate) use bandwidth::ByteCounts;
+pub use bandwidth::ByteCounts;
 pub(super) use failure::{is_handshake_cut, short_reason, why_unreachable};
 pub(super) use handshakes::Handshakes;
 pub(super) use psk::NetworkKey;
@@ -121,7 +121,7 @@ fn quic_config(key: &Keypair) -> quic::Config {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::create_network_key;
+    use crate::create_network_key;
 
     #[tokio::test]
     async fn quic_is_rejected_in_a_private_network() {

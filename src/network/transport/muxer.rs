@@ -20,7 +20,7 @@ use yamux::{Config, Connection, ConnectionError, Mode};
 use super::go_away::CloseOnGoAway;
 use super::shaping::{Link, Shaped};
 use super::unread::{Backpressure, Unread};
-use crate::network::limits::CLOSE_TIMEOUT;
+use crate::limits::CLOSE_TIMEOUT;
 
 /// The upgrade of a connection to a [`Muxer`].
 #[derive(Clone)]

@@ -16,7 +16,7 @@ use libp2p::PeerId;
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep};
 
-use crate::network::controls::{ControlError, LinkRule, Shape, check_length};
+use crate::controls::{ControlError, LinkRule, Shape, check_length};
 
 /// Maximum queued bytes per connection. This allows 40 MB/s at a latency of 200 ms.
 const MAX_QUEUED_BYTES: usize = 8 << 20;
@@ -276,7 +276,7 @@ mod tests {
     use futures::{AsyncWriteExt, FutureExt};
 
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     fn shaper(rules: &[&str]) -> Shaper {
         let shaper = Shaper::new(false);

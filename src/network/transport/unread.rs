@@ -17,7 +17,7 @@ use futures::{AsyncRead, AsyncWrite};
 use quarry_core::util::sync::lock;
 
 use super::frames::{FrameParser, Header};
-use crate::network::limits::MAX_UNREAD_BYTES;
+use crate::limits::MAX_UNREAD_BYTES;
 
 /// Bytes charged per buffered frame. This also keeps the frame queues short, which never shrink.
 const FRAME_COST: usize = 4 << 10;

@@ -13,13 +13,13 @@ use std::path::PathBuf;
 use ports::{ListenAt, Service};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Amount, PubkeyHash, Work};
+use quarry_explorer::{BroadcastPolicy, CorsOrigin};
+use quarry_miner::{AutoMining, CpuShare, GuestMining, HashRate, Kernel, Niceness, ThreadCount};
+use quarry_network::{Controls, Installation};
+use quarry_rpc::RpcUser;
 use settings::NodeSettings;
 
-use crate::explorer::{BroadcastPolicy, CorsOrigin};
-use crate::miner::{AutoMining, CpuShare, GuestMining, HashRate, Kernel, Niceness, ThreadCount};
-use crate::network::{self, Controls, Installation};
-use crate::node::datadir::{DataDir, NetworkDir};
-use crate::rpc::RpcUser;
+use crate::datadir::{DataDir, NetworkDir};
 
 /// Everything that a node is started with. Defaults have been applied.
 #[derive(Debug, Clone)]
@@ -158,8 +158,8 @@ impl Config {
     }
 
     /// Returns the settings of a P2P network that listens on the addresses `listen`.
-    pub(super) fn network(&self, listen: Vec<SocketAddr>) -> network::Config {
-        network::Config {
+    pub(super) fn network(&self, listen: Vec<SocketAddr>) -> quarry_network::Config {
+        quarry_network::Config {
             quic: self.quic,
             mdns: self.mdns,
             kademlia: self.kademlia,
@@ -171,7 +171,7 @@ impl Config {
             network_key_file: self.network_key_file.clone(),
             minimum_work: self.minimum_work,
             controls: self.controls.clone(),
-            ..network::Config::new(self.network_dir().path(), listen)
+            ..quarry_network::Config::new(self.network_dir().path(), listen)
         }
     }
 

@@ -12,6 +12,10 @@ use clap::Args;
 use clap::builder::BoolishValueParser;
 use quarry_core::primitives::{Amount, Work};
 use quarry_core::util::input;
+use quarry_explorer::{BroadcastPolicy, CorsOrigin};
+use quarry_miner::{AutoMining, CpuShare, HashRate, Kernel, Niceness, ThreadCount};
+use quarry_network::{AllowedPeer, Controls, LinkRule};
+use quarry_wallet::default_max_fee;
 use serde::Deserialize;
 use toml::de::DeTable;
 
@@ -22,12 +26,8 @@ use super::values::{
     self, AccountCount, BlockTime, cleaned, external_address, host_name, peer_address, texts,
     thread_count,
 };
-use crate::explorer::{BroadcastPolicy, CorsOrigin};
-use crate::miner::{AutoMining, CpuShare, HashRate, Kernel, Niceness, ThreadCount};
-use crate::network::{AllowedPeer, Controls, LinkRule};
-use crate::node::datadir::chain_choice;
-use crate::node::telemetry::LogFormat;
-use crate::wallet::default_max_fee;
+use crate::datadir::chain_choice;
+use crate::telemetry::LogFormat;
 
 const MINING: &str = "Mining";
 const PEERS: &str = "Peers";

@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use quarry_core::util::input::{self, seconds};
 use quarry_core::util::units::format_duration;
+use quarry_miner::{AutoMining, MinerConfigError, ThreadCount};
+use quarry_network::{Invitation, check_external_address, check_peer_address};
+use quarry_wallet::MAX_TEST_ACCOUNTS;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use toml::Value;
-
-use crate::miner::{AutoMining, MinerConfigError, ThreadCount};
-use crate::network::{Invitation, check_external_address, check_peer_address};
-use crate::wallet::MAX_TEST_ACCOUNTS;
 
 /// Parses a flag's value, ignoring the spaces and quotation marks around it.
 pub(super) fn cleaned<T: FromStr<Err: Display>>(text: &str) -> Result<T, String> {

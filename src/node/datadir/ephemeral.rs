@@ -15,7 +15,7 @@ use quarry_core::os::files::{create_private_dir_all, skip_syncs_in};
 
 use super::erase::is_directory;
 use super::{DataDir, NetworkDir};
-use crate::node::config::small_file::read_small_file;
+use crate::config::small_file::read_small_file;
 
 /// The extension that follows the network's name. No network name contains a dot.
 const EXTENSION: &str = "ephemeral";

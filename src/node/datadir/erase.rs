@@ -7,10 +7,11 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quarry_wallet::service;
+use quarry_wallet::{files_of_wallet, wallets_dir};
+
 use super::reindex::BACKUP_PREFIX;
 use super::{DataDir, NetworkDir};
-use crate::wallet::{files_of_wallet, wallets_dir};
-use crate::wallet_service;
 
 /// What a node writes in the directory of a network, besides its database and backups of that.
 const NETWORK_ENTRIES: [&str; 14] = [
@@ -18,7 +19,7 @@ const NETWORK_ENTRIES: [&str; 14] = [
     "db.salvage",
     "db.verify",
     "index",
-    wallet_service::INDEX_DIRECTORY,
+    service::INDEX_DIRECTORY,
     "snapshots",
     ".cookie",
     "node.json",

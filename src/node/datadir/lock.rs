@@ -6,11 +6,11 @@ use std::io;
 use std::path::Path;
 
 use quarry_core::os::locks;
+use quarry_rpc::{Client, NodeFile};
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
 
 use super::NetworkDir;
-use crate::rpc::{Client, NodeFile};
 
 /// Holds a database's `LOCK` file, which keeps all other processes, including those in other
 /// containers, from opening the database.

@@ -37,14 +37,14 @@ use std::path::{Path, PathBuf};
 
 use itertools::Itertools;
 use lock::lock_holder;
+use quarry_chain::storage::{network_path, path_by_id};
+use quarry_chain::stored_spec;
 use quarry_core::consensus::{ChainSpec, SpecError};
 use quarry_core::os::files::{Readers, check_links, create_private_dir_all, write_atomic};
 use quarry_core::util::input;
+use quarry_wallet::snapshot::Snapshots;
 
-use crate::chain::stored_spec;
-use crate::node::config::small_file::read_small_file;
-use crate::snapshot::Snapshots;
-use crate::storage::{network_path, path_by_id};
+use crate::config::small_file::read_small_file;
 
 /// A data directory, which holds the configuration, wallets and chains.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,27 +6,27 @@
 
 use std::sync::atomic::AtomicBool;
 
+use quarry_chain::storage::StorageError;
+use quarry_chain::{
+    Audit, BlockAccepted, ChainError, ChainHandle, ChainOptions, ChainReader, ChainWriter,
+    PendingBlockResult, PreparedBlock, Revalidation, SettableClock, SubmitError, Tip,
+};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, BlockHash, PubkeyHash};
+use quarry_mempool::MempoolHandle;
+use quarry_miner::{GenerateError, GenerateOptions};
 
 use super::NetworkDir;
 use super::open::{self, OpenError};
 use super::reindex::{self, RebuildError};
-use crate::chain::{
-    Audit, BlockAccepted, ChainError, ChainHandle, ChainOptions, ChainReader, ChainWriter,
-    PendingBlockResult, PreparedBlock, Revalidation, SettableClock, SubmitError, Tip,
-};
-use crate::mempool::MempoolHandle;
-use crate::miner::{self, GenerateError, GenerateOptions};
-use crate::node::mock_time;
-use crate::storage::StorageError;
+use crate::mock_time;
 
 /// An open chain database. Dropping it stops and joins the chain writer thread, because the process
 /// must not exit while RocksDB is open.
 pub struct OfflineChain {
     /// `None` once the chain is closed.
     open: Option<(ChainHandle, ChainWriter)>,
-    pub(in crate::node) time: SettableClock,
+    pub(crate) time: SettableClock,
 }
 
 /// The result of submitting a block.
@@ -96,7 +96,7 @@ impl OfflineChain {
         self.time.mock_time()
     }
 
-    pub(in crate::node) fn chain(&self) -> &ChainHandle {
+    pub(crate) fn chain(&self) -> &ChainHandle {
         let (chain, _) = self
             .open
             .as_ref()
@@ -208,7 +208,7 @@ impl OfflineChain {
             more,
             ..GenerateOptions::new(payout, count)
         };
-        miner::generate_blocking(self.chain(), mempool, &wanted, &clock, &never)
+        quarry_miner::generate_blocking(self.chain(), mempool, &wanted, &clock, &never)
     }
 
     /// Flushes and closes the database.

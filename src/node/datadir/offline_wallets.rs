@@ -7,15 +7,15 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use quarry_core::primitives::{Amount, BlockHash, MAX_MONEY, PubkeyHash, Txid};
+use quarry_mempool::{MempoolHandle, MempoolTask};
+use quarry_miner::GenerateError;
+use quarry_miner::GenerateOptions;
+use quarry_rpc::{InProcess, RpcContext, RpcError};
+use quarry_wallet::service::WalletService;
 use serde_json::Value;
 
 use super::DataDir;
 use super::offline::OfflineChain;
-use crate::mempool::{self, MempoolHandle, MempoolTask};
-use crate::miner::GenerateOptions;
-use crate::miner::{self, GenerateError};
-use crate::rpc::{InProcess, RpcContext, RpcError};
-use crate::wallet_service::WalletService;
 
 /// Interval between checks whether the saved mempool has been loaded.
 const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -45,7 +45,7 @@ impl OfflineWallets {
         let (handle, clock) = (chain.chain().clone(), chain.time.clock());
         let network = datadir.network(handle.reader().spec());
         let (mempool, task) =
-            mempool::spawn_read_only(handle.clone(), clock.clone(), network.mempool_file())?;
+            quarry_mempool::spawn_read_only(handle.clone(), clock.clone(), network.mempool_file())?;
         let thread = MempoolThread(mempool.clone(), Some(task));
         while mempool.info_blocking().is_some_and(|info| !info.is_loaded) {
             sleep(LOAD_POLL_INTERVAL);
@@ -118,7 +118,7 @@ impl OfflineWallets {
             if txids.iter().all(|it| mempool.get_blocking(*it).is_none()) {
                 break;
             }
-            last = miner::generate_blocking(
+            last = quarry_miner::generate_blocking(
                 chain,
                 Some(mempool),
                 &GenerateOptions::new(payout, 1),

@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_chain::storage::StorageError;
+use quarry_chain::{ChainError, ChainHandle, ChainOptions, ChainWriter};
 use quarry_core::consensus::ChainSpec;
+use quarry_rpc::Client;
+use quarry_wallet::snapshot::SnapshotError;
 use tokio_util::sync::CancellationToken;
 
 use super::NetworkDir;
 use super::lock::Occupant;
-use crate::chain::{self, ChainError, ChainHandle, ChainOptions, ChainWriter};
-use crate::rpc::Client;
-use crate::snapshot::SnapshotError;
-use crate::storage::StorageError;
 
 /// How long a starting node waits for an offline command to release the database.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -104,10 +104,12 @@ pub(crate) fn open(
         return Err(OpenError::LostDatabase(dir.database()));
     }
     let opened =
-        chain::open(&dir.database(), spec.clone(), options).map_err(|error| match error {
-            ChainError::Storage(StorageError::InUse(_)) => in_use(dir),
-            other => OpenError::Chain(other),
-        })?;
+        quarry_chain::open(&dir.database(), spec.clone(), options).map_err(
+            |error| match error {
+                ChainError::Storage(StorageError::InUse(_)) => in_use(dir),
+                other => OpenError::Chain(other),
+            },
+        )?;
     // A reindex may have started and been killed since the first check.
     if let Err(error) = check_unfinished(dir) {
         let (chain, writer) = opened;
@@ -130,7 +132,7 @@ pub(super) fn in_use(dir: &NetworkDir) -> OpenError {
     }
 }
 
-pub(in crate::node) fn check_unfinished(dir: &NetworkDir) -> Result<(), OpenError> {
+pub(crate) fn check_unfinished(dir: &NetworkDir) -> Result<(), OpenError> {
     if dir.has_unfinished_reindex() {
         Err(OpenError::UnfinishedReindex(dir.path().to_owned()))
     } else {

@@ -20,12 +20,12 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quarry_chain::storage::{StorageError, mentions_disk_failure};
+use quarry_chain::{ChainError, Outcome, ReindexError, Reindexed};
 use quarry_core::consensus::ChainSpec;
 
 use super::NetworkDir;
 use super::lock::{DatabaseLock, lock_holder};
-use crate::chain::{self, ChainError, Outcome, ReindexError, Reindexed};
-use crate::storage::{StorageError, mentions_disk_failure};
 
 /// Name prefix of old databases that were kept after a reindex. A number follows it.
 pub(crate) const BACKUP_PREFIX: &str = "db.damaged-";
@@ -174,7 +174,7 @@ pub fn reindex(
     dir: &NetworkDir,
     spec: &ChainSpec,
     salvage: bool,
-    progress: &mut chain::Progress<'_>,
+    progress: &mut quarry_chain::Progress<'_>,
 ) -> Result<Rebuilt, RebuildError> {
     let (old, new) = (dir.database(), dir.rebuild());
     dir.finish_restore(spec)
@@ -249,7 +249,7 @@ fn build(
     dir: &NetworkDir,
     spec: &ChainSpec,
     salvage: bool,
-    progress: &mut chain::Progress<'_>,
+    progress: &mut quarry_chain::Progress<'_>,
 ) -> Result<Reindexed, RebuildError> {
     let source = if salvage {
         link_files(&dir.database(), &dir.salvage())?
@@ -257,7 +257,7 @@ fn build(
         dir.database()
     };
     let target = dir.rebuild();
-    let mut result = chain::reindex(&source, salvage, &target, spec, progress);
+    let mut result = quarry_chain::reindex(&source, salvage, &target, spec, progress);
     if let Err(ReindexError::Target(error)) = &result
         && !matches!(error, ChainError::Storage(StorageError::InUse(_)))
         && !mentions_disk_failure(&error.to_string())
@@ -268,7 +268,7 @@ fn build(
         if salvage {
             link_files(&dir.database(), &dir.salvage())?;
         }
-        result = chain::reindex(&source, salvage, &target, spec, progress);
+        result = quarry_chain::reindex(&source, salvage, &target, spec, progress);
     }
     match result {
         // Not even the genesis block was recovered. Swapping would falsely suggest a successful

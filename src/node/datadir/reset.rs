@@ -3,18 +3,18 @@
 use std::error::Error;
 use std::io;
 
+use quarry_chain::storage;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::create_private_dir_all;
 use quarry_core::util::log;
+use quarry_wallet::Wallet;
+use quarry_wallet::service::{INDEX_DIRECTORY, WalletService};
 
 use super::DataDir;
 use super::erase::remove;
 use super::lock::DatabaseLock;
 use super::offline::OfflineChain;
 use super::open::in_use;
-use crate::storage;
-use crate::wallet::Wallet;
-use crate::wallet_service::{INDEX_DIRECTORY, WalletService};
 
 impl DataDir {
     /// Opens one wallet after the other.

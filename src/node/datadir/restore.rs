@@ -2,13 +2,13 @@
 
 use std::error::Error;
 
+use quarry_chain::storage::StorageError;
 use quarry_core::consensus::ChainSpec;
+use quarry_wallet::snapshot::{Lock, Snapshot, SnapshotError};
 
 use super::NetworkDir;
 use super::lock::DatabaseLock;
 use super::open::{OpenError, check_unfinished, in_use};
-use crate::snapshot::{Lock, Snapshot, SnapshotError};
-use crate::storage::StorageError;
 
 impl NetworkDir {
     /// Restores a snapshot without opening the current database, which may be corrupt.
@@ -46,7 +46,7 @@ impl NetworkDir {
     }
 
     /// Fails if a pending restore cannot be finished from its snapshot. Changes nothing.
-    pub(in crate::node) fn check_restore(&self, spec: &ChainSpec) -> Result<(), OpenError> {
+    pub(crate) fn check_restore(&self, spec: &ChainSpec) -> Result<(), OpenError> {
         let checked = self.snapshots().check_pending(spec);
         checked.map_err(|error| self.unfinished_restore(error))
     }

@@ -5,7 +5,7 @@ use itertools::Itertools;
 use quarry_core::consensus::ChainSpec;
 
 use super::{DoctorReport, move_aside_command, shell_word};
-use crate::node::datadir::{ChainChoiceError, DataDir, NetworkDir};
+use crate::datadir::{ChainChoiceError, DataDir, NetworkDir};
 
 /// Reports a chain spec that cannot be loaded. `choice` is the `--chain` value.
 pub(super) fn unknown(

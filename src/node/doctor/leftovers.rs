@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::is_temp_path;
+use quarry_wallet::wallets_dir;
 
 use super::{DoctorReport, shell_word};
-use crate::node::datadir::reindex::{BACKUP_PREFIX, dir_size};
-use crate::node::datadir::{DataDir, NetworkDir};
-use crate::wallet::wallets_dir;
+use crate::datadir::reindex::{BACKUP_PREFIX, dir_size};
+use crate::datadir::{DataDir, NetworkDir};
 
 /// Reports leftover temporary files in the top level of the data directory and in the directory of
 /// named wallets.

@@ -16,18 +16,18 @@ use std::io;
 use std::iter;
 use std::path::{Path, PathBuf};
 
+use quarry_chain::storage::StorageError;
+use quarry_chain::{ChainError, inspect};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::sync_dir;
 use quarry_core::primitives::Amount;
 use quarry_core::util::format::shell_word;
+use quarry_network::Condition;
+use quarry_rpc::results::GetBlockchainInfo;
+use quarry_rpc::{Client, ClientError};
 
-use crate::chain::{ChainError, inspect};
-use crate::network::Condition;
-use crate::node::datadir::lock::Occupant;
-use crate::node::datadir::{DataDir, NetworkDir};
-use crate::rpc::results::GetBlockchainInfo;
-use crate::rpc::{Client, ClientError};
-use crate::storage::StorageError;
+use crate::datadir::lock::Occupant;
+use crate::datadir::{DataDir, NetworkDir};
 
 /// Name of the fact that holds the data directory's path. The JSON key `data_folder` of `quarry
 /// doctor` is derived from it, so it must not change.

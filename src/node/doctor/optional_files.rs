@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use quarry_mempool::corrupt_files;
+use quarry_network::check_peers_file;
+use quarry_wallet::service::check_startup_wallets;
+
 use super::{DoctorReport, move_aside_command};
-use crate::mempool::corrupt_files;
-use crate::network::{self, check_peers_file};
-use crate::node::datadir::NetworkDir;
-use crate::wallet_service::check_startup_wallets;
+use crate::datadir::NetworkDir;
 
 /// Checks the list of wallets to load at startup.
 pub(super) fn check_datadir(found: &mut DoctorReport, dir: &Path) {
@@ -19,7 +20,7 @@ pub(super) fn check_datadir(found: &mut DoctorReport, dir: &Path) {
 
 /// Checks the peers file, the saved mempool and the fee estimates.
 pub(super) fn check_network_dir(found: &mut DoctorReport, dir: &NetworkDir) {
-    let peers = network::Config::new(dir.path(), Vec::new()).peers_file;
+    let peers = quarry_network::Config::new(dir.path(), Vec::new()).peers_file;
     if let Err(error) = check_peers_file(&peers) {
         let what = format!("{} is corrupt: {error}", peers.display());
         let why = "the node starts a new file: it must rediscover its peers, and its bans are lost";
@@ -42,11 +43,11 @@ mod tests {
     use std::fs;
 
     use quarry_core::consensus::ChainSpec;
+    use quarry_wallet::Wallet;
 
     use super::super::{Level, PlannedStart, examine};
     use super::*;
-    use crate::node::datadir::DataDir;
-    use crate::wallet::Wallet;
+    use crate::datadir::DataDir;
 
     #[test]
     fn each_corrupt_optional_file_gets_one_note_and_a_fix() {

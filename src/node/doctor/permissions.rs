@@ -10,7 +10,7 @@ use rustix::fs::{Access, access};
 use rustix::process::geteuid;
 
 use super::{DoctorReport, shell_word};
-use crate::node::datadir::DataDir;
+use crate::datadir::DataDir;
 
 /// Returns the ID of the user who owns `dir` and a chain or wallet in it, unless that is root or the
 /// current user. The directory alone says little: a container's volume often has another owner.

@@ -3,20 +3,20 @@
 
 use std::io;
 
+use quarry_chain::storage::StorageError;
+use quarry_chain::{ChainError, inspect};
 use quarry_core::consensus::ChainSpec;
+use quarry_network::NetworkError;
 
 use super::{DoctorReport, UNUSABLE, move_aside_command, shell_word};
-use crate::chain::{ChainError, inspect};
-use crate::network::NetworkError;
-use crate::node::config::Config;
-use crate::node::config::settings::NodeSettings;
-use crate::node::datadir::lock::lock_holder;
-use crate::node::datadir::open::OpenError;
-use crate::node::datadir::{DataDir, NetworkDir};
-use crate::node::servers::Sockets;
-use crate::node::start_checks::refusals;
-use crate::node::start_error::StartError;
-use crate::storage::StorageError;
+use crate::config::Config;
+use crate::config::settings::NodeSettings;
+use crate::datadir::lock::lock_holder;
+use crate::datadir::open::OpenError;
+use crate::datadir::{DataDir, NetworkDir};
+use crate::servers::Sockets;
+use crate::start_checks::refusals;
+use crate::start_error::StartError;
 
 const DOES_NOT_START: &str = "the node does not start until this is corrected";
 

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use itertools::Itertools;
 use quarry_core::consensus::ChainSpec;
+use quarry_wallet::{Wallet, WalletError, check_mounts, three_files, wallet_name, wallets_dir};
 
 use super::leftovers::entries;
 use super::{DoctorReport, backup_path, move_aside_command, shell_word};
-use crate::node::datadir::DataDir;
-use crate::wallet::{Wallet, WalletError, check_mounts, three_files, wallet_name, wallets_dir};
+use crate::datadir::DataDir;
 
 /// The commands that restore a wallet under its name, where it keeps its journal.
 struct Restore {
@@ -202,9 +202,10 @@ fn fix_for(error: &WalletError, wallet: &Path, restore: &Restore) -> (String, Op
 mod tests {
     use std::fs;
 
+    use quarry_wallet::wallet_file;
+
     use super::super::{Finding, Level, PlannedStart, examine};
     use super::*;
-    use crate::wallet::wallet_file;
 
     fn diagnose_chain(dir: &DataDir, chain: &str, asked: Option<&str>) -> DoctorReport {
         let start = PlannedStart::default();

@@ -3,10 +3,10 @@
 
 use serde_json::{Map, Value};
 
-use crate::rpc::error::RpcError;
-use crate::rpc::methods;
-use crate::rpc::schema::method::{Kind, Param};
-use crate::rpc::server::duplicate_keys::reject_duplicate_keys;
+use crate::error::RpcError;
+use crate::methods;
+use crate::schema::method::{Kind, Param};
+use crate::server::duplicate_keys::reject_duplicate_keys;
 use quarry_core::util::input::excerpt;
 
 /// Converts positional arguments, as in `getblockhash 5`.

@@ -16,8 +16,8 @@ use serde_json::{Map, Value, json};
 use ureq::http::StatusCode;
 use zeroize::Zeroizing;
 
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::server::cookie::{COOKIE_FILE, Cookie};
+use crate::error::{RpcError, code};
+use crate::server::cookie::{COOKIE_FILE, Cookie};
 use quarry_core::util::input::truncate;
 
 use node_file::{NODE_FILE, NodeFile};

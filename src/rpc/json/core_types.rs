@@ -5,19 +5,19 @@
 //! `hash` equals `txid`.
 
 use data_encoding::HEXLOWER;
+use quarry_chain::{ChainReader, HeaderInfo, Tip};
 use quarry_core::keys::Address;
 use quarry_core::primitives::{
     Amount, Block, Coin, CompactTarget, Encode, Script, Transaction, TxIn, TxOut, Txid,
 };
+use quarry_wallet::with_checksum;
 use serde::{Serialize, Serializer};
 
 use super::script_asm::asm;
-use crate::chain::{ChainReader, HeaderInfo, Tip};
-use crate::rpc::results::{
+use crate::results::{
     CoinbaseSummary, DecimalAmount, DecodedInput, DecodedOutput, DecodedTransaction, GetBlock,
     GetBlockHeader, GetRawTransaction, OutputValue, Prevout, ScriptPubKey, ScriptSig,
 };
-use crate::wallet::with_checksum;
 
 /// Weight units per non-witness byte (BIP141).
 pub(crate) const WEIGHT: usize = 4;

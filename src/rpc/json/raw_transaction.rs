@@ -10,12 +10,12 @@ use quarry_core::primitives::{
     TxIn, TxOut, Txid,
 };
 use quarry_core::util::input::trim;
+use quarry_wallet::spend::tx_builder::{SEQUENCE_LOCKED, SEQUENCE_REPLACEABLE};
 use serde_json::{Map, Value};
 
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::schema::arguments::{Arguments, amount_of, type_name};
-use crate::rpc::schema::param::{Kind, Param, optional, required};
-use crate::wallet::spend::tx_builder::{SEQUENCE_LOCKED, SEQUENCE_REPLACEABLE};
+use crate::error::{RpcError, code};
+use crate::schema::arguments::{Arguments, amount_of, type_name};
+use crate::schema::param::{Kind, Param, optional, required};
 
 /// Practical minimum size of a signed P2PKH scriptSig: a push opcode, 64 bytes of signature and
 /// sighash type (shorter with probability about 2^-50), and 34 bytes for the public key push.

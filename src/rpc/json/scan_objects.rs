@@ -1,10 +1,10 @@
 //! Parses Bitcoin Core's scan objects: descriptors with optional derivation ranges.
 
+use quarry_wallet::{Descriptor, MAX_IMPORT_RANGE};
 use serde_json::Value;
 
-use crate::rpc::error::RpcError;
-use crate::rpc::schema::method::Call;
-use crate::wallet::{Descriptor, MAX_IMPORT_RANGE};
+use crate::error::RpcError;
+use crate::schema::method::Call;
 
 /// Default end of a range, inclusive (Bitcoin Core, `EvalDescriptorStringOrObject`).
 const DEFAULT_LAST: u32 = 1_000;

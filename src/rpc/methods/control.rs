@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 use tracing::{Level, enabled};
 
 use super::{by_category, find};
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::schema::core_methods::reason;
-use crate::rpc::schema::method::{
+use crate::error::{RpcError, code};
+use crate::schema::core_methods::reason;
+use crate::schema::method::{
     Call, Kind, Method, Param, RpcResult, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional, required,
 };
-use crate::rpc::schema::openrpc::openrpc;
+use crate::schema::openrpc::openrpc;
 
 const fn argument(name: &'static str) -> Param {
     optional(name, Kind::Any, "Any value")

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Wake, Waker};
 
+use quarry_chain::PreparedBlock;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
 use quarry_core::util::input::{trim, truncate};
-use serde_json::json;
-
-use crate::chain::PreparedBlock;
-use crate::miner::{
+use quarry_miner::{
     Dating, GenerateError, GenerateOptions, Throttle, generate_block_throttled, generate_throttled,
 };
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::results::GenerateBlock;
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::Descriptor;
+use quarry_wallet::Descriptor;
+use serde_json::json;
+
+use crate::context::RpcContext;
+use crate::error::{RpcError, code};
+use crate::results::GenerateBlock;
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 const MAXTRIES: Param = optional(
     "maxtries",

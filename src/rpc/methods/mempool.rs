@@ -6,16 +6,16 @@ use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, Encode, OutPoint, Txid};
 use quarry_core::util::input::trim;
+use quarry_mempool::{EntryInfo, ImportOptions, MempoolInfo, OrphanInfo};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
-use crate::mempool::{EntryInfo, ImportOptions, MempoolInfo, OrphanInfo};
-use crate::rpc::error::{RpcError, code, db_read, stopped};
-use crate::rpc::json::amount::signed_amount;
-use crate::rpc::json::core_types::WEIGHT;
-use crate::rpc::results::{DecimalAmount, GetMempoolInfo, SpenderEntry};
-use crate::rpc::schema::arguments::Arguments;
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::error::{RpcError, code, db_read, stopped};
+use crate::json::amount::signed_amount;
+use crate::json::core_types::WEIGHT;
+use crate::results::{DecimalAmount, GetMempoolInfo, SpenderEntry};
+use crate::schema::arguments::Arguments;
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 const VERBOSE: &str = "true for an object of entries keyed by txid, false for an array of txids";
 const ENTRIES_RESULT: &str = "[\"txid\", ...] (array), or {\"<txid>\": {...}, ...} (object)";

@@ -15,7 +15,7 @@ pub(crate) mod snapshots;
 pub(crate) mod util;
 pub(crate) mod wallet;
 
-use crate::rpc::schema::method::{Call, Method, RpcResult};
+use crate::schema::method::{Call, Method, RpcResult};
 
 /// The method tables in help order. A category may have several tables.
 static CATEGORIES: &[(&str, &[Method])] = &[

@@ -7,16 +7,16 @@ use std::time::Duration;
 use quarry_core::keys::{Address, SecretKey};
 use quarry_core::primitives::{Amount, COIN, PubkeyHash, Txid};
 use quarry_core::util::input::trim;
+use quarry_miner::{AutoMining, MinerHandle, Regtest, RegtestError, ReorgChanges};
+use quarry_wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
 use serde_json::{Map, Value, json};
 
 use super::generating::dating;
-use crate::miner::{AutoMining, MinerHandle, Regtest, RegtestError, ReorgChanges};
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::results::{DecimalAmount, Faucet};
-use crate::rpc::schema::arguments::Arguments;
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
+use crate::context::RpcContext;
+use crate::error::{RpcError, code};
+use crate::results::{DecimalAmount, Faucet};
+use crate::schema::arguments::Arguments;
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 /// Maximum recipients of one faucet payment, which keeps it within the mempool's size limit.
 const MAX_RECIPIENTS: usize = 1000;

@@ -1,13 +1,13 @@
 //! Methods that save and restore snapshots of the chain, the mempool and the wallets.
 
+use quarry_chain::SettableClock;
 use quarry_core::util::input::trim;
+use quarry_wallet::snapshot::{SnapshotError, Snapshots};
 use serde_json::{Value, json};
 
-use crate::chain::SettableClock;
-use crate::rpc::ClockChange;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::snapshot::{SnapshotError, Snapshots};
+use crate::ClockChange;
+use crate::error::{RpcError, code};
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 const NAME: Param = required(
     "name",

@@ -1,11 +1,11 @@
 //! Results that describe the chain and its blocks.
 
 use quarry_core::primitives::{BlockHash, ChainId, MerkleRoot, Txid, Work};
+use quarry_network::{Condition, SyncProgress};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::fields::{buffered_float, nullable};
-use crate::network::{Condition, SyncProgress};
 
 /// The result of `getblockchaininfo`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -6,7 +6,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Number;
 
-use crate::rpc::json::amount::{amount, parse_amount};
+use crate::json::amount::{amount, parse_amount};
 
 /// An amount whose JSON form is a number of coins with eight decimals, such as `0.50000000`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, JsonSchema)]

@@ -1,12 +1,12 @@
 //! Results of the mining and generating methods.
 
 use quarry_core::primitives::BlockHash;
+use quarry_miner::GuestMining;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
 
 use super::fields::{DecimalAmount, nullable};
-use crate::miner::GuestMining;
 
 /// The result of `getmininginfo`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -22,7 +22,6 @@ mod transaction;
 mod utxo;
 mod wallet;
 
-pub use crate::network::{Condition, SyncProgress};
 pub(crate) use blockchain::{BlockId, CoinbaseSummary};
 pub use blockchain::{GetBlock, GetBlockHeader, GetBlockchainInfo};
 pub(crate) use fields::DecimalAmount;
@@ -35,6 +34,7 @@ pub use network::{
     AddedNodeEntry, BanEntry, ConfiguredControls, ConnectionType, GetNetworkInfo, GetNodeInfo,
     PeerEntry,
 };
+pub use quarry_network::{Condition, SyncProgress};
 pub use regtest::{Faucet, Reorg};
 pub use transaction::{
     DecodedInput, DecodedTransaction, GetRawTransaction, OutputValue, SignRawTransaction,

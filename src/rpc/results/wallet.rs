@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::blockchain::BlockId;
 use super::fields::{DecimalAmount, nullable};
-pub use crate::wallet_service::fate::{Direction, PaymentState};
+pub use quarry_wallet::service::fate::{Direction, PaymentState};
 
 /// The result of `getaddressbalance`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

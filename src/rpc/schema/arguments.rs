@@ -9,8 +9,8 @@ use quarry_core::util::input::{excerpt, trim};
 use serde_json::{Map, Value};
 
 use super::param::Param;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::parse_amount;
+use crate::error::{RpcError, code};
+use crate::json::amount::parse_amount;
 
 /// Key that holds the leading positional arguments in a named call, as in Bitcoin Core.
 const POSITIONAL: &str = "args";

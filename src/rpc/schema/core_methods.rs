@@ -280,7 +280,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::rpc::methods::{by_category, find};
+    use crate::methods::{by_category, find};
 
     #[test]
     fn core_methods_are_implemented_or_explained_and_extensions_are_marked() {

@@ -7,19 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
+use quarry_http::Permit;
+use quarry_wallet::Wallet;
+use quarry_wallet::service::{LoadedWallet, OpenWallet, WalletContext};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::http::Permit;
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code};
-use crate::wallet::Wallet;
-use crate::wallet_service::{LoadedWallet, OpenWallet, WalletContext};
-
 use super::arguments::Arguments;
+use crate::context::RpcContext;
+use crate::error::{RpcError, code};
 
 // Re-exported for the method tables.
 pub(crate) use super::param::{Kind, Param, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional, required};

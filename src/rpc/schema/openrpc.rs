@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::rpc::methods::by_category;
+use crate::methods::by_category;
 
 use super::method::{Method, Param};
 use super::result;

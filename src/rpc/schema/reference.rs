@@ -3,8 +3,8 @@
 
 use std::fmt::Write;
 
-use crate::rpc::error::CODES;
-use crate::rpc::methods::by_category;
+use crate::error::CODES;
+use crate::methods::by_category;
 
 use super::core_methods::{CORE, reason};
 use super::method::{Method, Param};
@@ -16,7 +16,7 @@ Method names, parameters, results and error codes follow Bitcoin Core 31.99, wit
 Extensions are marked \"Quarry:\".
 
 The same information is available from `quarry rpc help METHOD`, and as an OpenRPC document from `rpc.discover` or
-`http://127.0.0.1:7668/openrpc.json`. This page is generated from `src/node/rpc/methods`; regenerate it with
+`http://127.0.0.1:7668/openrpc.json`. This page is generated from `src/rpc/methods`; regenerate it with
 `make docs`.
 
 ## Making requests

@@ -17,7 +17,7 @@ struct Calls {
 ///
 /// Poisoning is ignored because no code under the lock can panic.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ActiveCalls(Arc<Mutex<Calls>>);
+pub struct ActiveCalls(Arc<Mutex<Calls>>);
 
 /// Guard that keeps a call registered until it is dropped.
 pub(crate) struct ActiveCall {

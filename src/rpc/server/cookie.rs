@@ -45,7 +45,7 @@ pub enum CookieError {
 ///
 /// # Security
 /// The secret is zeroized on drop and omitted from `Debug` output.
-pub(crate) struct Cookie {
+pub struct Cookie {
     path: PathBuf,
     /// `user:secret`, as stored in the file.
     text: Zeroizing<String>,
@@ -65,7 +65,7 @@ impl Cookie {
     ///
     /// # Errors
     /// [`CookieError`]. Nothing is written if the path exists and is not a regular file.
-    pub(crate) fn create(dir: &Path) -> Result<Self, CookieError> {
+    pub fn create(dir: &Path) -> Result<Self, CookieError> {
         Self::check_path(dir)?;
         let path = dir.join(COOKIE_FILE);
         let mut secret = Zeroizing::new([0; 32]);
@@ -79,7 +79,7 @@ impl Cookie {
     }
 
     /// Fails if the cookie's path in `dir` has anything other than a regular file.
-    pub(crate) fn check_path(dir: &Path) -> Result<(), CookieError> {
+    pub fn check_path(dir: &Path) -> Result<(), CookieError> {
         let path = dir.join(COOKIE_FILE);
         match fs::symlink_metadata(&path) {
             Ok(found) if found.is_symlink() => Err(CookieError::Symlink(path)),
@@ -113,7 +113,7 @@ impl Cookie {
     }
 
     /// Removes the cookie file, unless another node has replaced it since.
-    pub(crate) fn remove(&self) {
+    pub fn remove(&self) {
         let dir = self.path.parent().unwrap_or(Path::new("."));
         if Self::read(dir).is_ok_and(|text| text == self.text) {
             // A leftover cookie grants no access, so failure is harmless.

@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 
-use crate::rpc::error::RpcError;
+use crate::error::RpcError;
 use quarry_core::util::input::excerpt;
 
 /// Rejects JSON in which any object has a duplicate key. Malformed JSON passes, so that the real

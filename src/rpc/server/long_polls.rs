@@ -3,19 +3,19 @@
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::limits;
-use crate::rpc::error::{RpcError, code};
+use crate::error::{RpcError, code};
 
 /// Each long poll holds a connection and a thread, so a quarter of the connections is reserved for
 /// other requests.
 #[derive(Debug)]
-pub(crate) struct LongPolls {
+pub struct LongPolls {
     free: Semaphore,
     limit: usize,
 }
 
 impl LongPolls {
     /// Takes the same argument as the server's [`limits`].
-    pub(crate) fn new(connections: Option<usize>) -> Self {
+    pub fn new(connections: Option<usize>) -> Self {
         let limit = limits(connections).connections * 3 / 4;
         Self {
             free: Semaphore::new(limit),

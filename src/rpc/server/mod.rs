@@ -29,6 +29,7 @@ use cookie::Cookie;
 use percent_encoding::percent_decode_str;
 use protocol::{Reply, RequestScope};
 use quarry_core::util::log;
+use quarry_http::{HostPolicy, Limits, Permit, PermitPool, unknown_parameter};
 use response_budget::ResponseBudget;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -36,9 +37,8 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use users::{RpcUser, Secrecy, basic_credentials};
 
-use crate::http::{HostPolicy, Limits, Permit, PermitPool, unknown_parameter};
-use crate::rpc::context::RpcContext;
-use crate::rpc::schema::openrpc::openrpc;
+use crate::context::RpcContext;
+use crate::schema::openrpc::openrpc;
 
 /// Maximum request body size in bytes. Fits the largest block that a chain spec allows, in hex.
 pub(crate) const MAX_BODY: usize = 10 << 20;
@@ -69,9 +69,9 @@ static OPENRPC_JSON: LazyLock<String> = LazyLock::new(|| openrpc().to_string());
 
 /// RPC server settings.
 #[derive(Debug, Default)]
-pub(crate) struct RpcConfig {
+pub struct RpcConfig {
     /// Host names accepted in browser requests, in addition to `localhost` and IP addresses.
-    pub(crate) allowed_hosts: Vec<String>,
+    pub allowed_hosts: Vec<String>,
     /// Users who may authenticate with a password instead of the cookie.
     pub users: Vec<RpcUser>,
 }
@@ -89,14 +89,14 @@ struct Server {
 }
 
 /// Returns the server's limits, lowered to `connections` if given.
-pub(crate) fn limits(connections: Option<usize>) -> Limits {
+pub fn limits(connections: Option<usize>) -> Limits {
     Limits {
         connections: connections.map_or(MAX_CONNECTIONS, |limit| limit.min(MAX_CONNECTIONS)),
     }
 }
 
 /// Returns the application that handles JSON-RPC requests until `cancel` fires.
-pub(crate) fn router(
+pub fn router(
     context: Arc<RpcContext>,
     cookie: Arc<Cookie>,
     config: RpcConfig,

@@ -10,24 +10,23 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use axum::http::StatusCode;
+use quarry_core::util::input::excerpt;
+use quarry_http::Permit;
 use serde::de::{Deserialize, Deserializer, IgnoredAny, SeqAccess, Visitor};
 use serde_json::{Map, Value, json};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use crate::http::Permit;
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::methods;
-use crate::rpc::schema::arguments::Arguments;
-use crate::rpc::schema::core_methods;
-use crate::rpc::schema::method::{Call, Method, RpcResult, wrap_in_place};
-use quarry_core::util::input::excerpt;
-
 use super::duplicate_keys::reject_duplicate_keys;
 use super::response_budget;
 use super::response_budget::{Reservation, ResponseBudget};
 use super::users::Secrecy;
+use crate::context::RpcContext;
+use crate::error::{RpcError, code};
+use crate::methods;
+use crate::schema::arguments::Arguments;
+use crate::schema::core_methods;
+use crate::schema::method::{Call, Method, RpcResult, wrap_in_place};
 
 /// Maximum requests per batch, the number that mempool.space's electrs sends
 /// (`handle_request_batch`). A batch runs sequentially on one thread.

@@ -76,7 +76,7 @@ impl RpcUser {
     }
 
     /// Creates the user of `--rpc-password`.
-    pub(crate) fn with_public_password(name: &str, password: &str) -> Result<Self, NewUserError> {
+    pub fn with_public_password(name: &str, password: &str) -> Result<Self, NewUserError> {
         Ok(Self {
             secrecy: Secrecy::Public,
             ..Self::with_password(name, password)?

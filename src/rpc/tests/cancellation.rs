@@ -3,16 +3,15 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use quarry_chain::testing::key;
+use quarry_http::PermitPool;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::testing::key;
-use crate::http::PermitPool;
-use crate::rpc::methods;
-use crate::rpc::schema::arguments::Arguments;
-use crate::rpc::schema::method::Call;
-
 use super::Node;
+use crate::methods;
+use crate::schema::arguments::Arguments;
+use crate::schema::method::Call;
 
 const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 

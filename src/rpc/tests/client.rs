@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::rpc::{Client, ClientError, Cookie, NodeFile};
+use crate::{Client, ClientError, Cookie, NodeFile};
 
 use super::Node;
 

@@ -1,9 +1,8 @@
 //! Compatibility with Bitcoin Core clients: required result fields and error wording. The cases
 //! come from Core's functional tests that apply to P2PKH.
 
+use quarry_wallet::{KdfParams, Wallet};
 use serde_json::{Value, json};
-
-use crate::wallet::{KdfParams, Wallet};
 
 use super::Node;
 

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quarry_chain::testing::{coinbase_coin, pay};
 use quarry_core::primitives::{COIN, Encode, OutPoint};
+use quarry_mempool::TxSource;
 use serde_json::{Value, json};
 
 use super::Node;
-use crate::chain::testing::{coinbase_coin, pay};
-use crate::mempool::TxSource;
 
 #[test]
 fn echo_returns_its_arguments() {

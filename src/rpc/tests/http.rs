@@ -6,13 +6,12 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-
-use crate::http::testing::{allow_many_connections, exchange};
-use crate::rpc::methods::by_category;
-use crate::rpc::server::MAX_CONNECTIONS;
-use crate::rpc::{Cookie, MAX_BODY, RpcUser};
+use quarry_http::testing::{allow_many_connections, exchange};
 
 use super::Node;
+use crate::methods::by_category;
+use crate::server::MAX_CONNECTIONS;
+use crate::{Cookie, MAX_BODY, RpcUser};
 
 const BODY: &str = r#"{"method":"getblockcount","id":1}"#;
 

@@ -2,15 +2,15 @@
 
 use std::path::PathBuf;
 
+use quarry_chain::testing::{coinbase_coin, pay};
 use quarry_core::primitives::{COIN, Encode, OutPoint, Transaction};
+use quarry_mempool::testing::Running;
+use quarry_mempool::{Policy, TxSource, spawn_with_file};
 use serde_json::{Value, json};
 
 use super::Node;
 use super::protocol::parsed;
 use super::schema::assert_as_described;
-use crate::chain::testing::{coinbase_coin, pay};
-use crate::mempool::testing::Running;
-use crate::mempool::{Policy, TxSource, spawn_with_file};
 
 fn hex(tx: &Transaction) -> Value {
     json!(hex::encode(tx.to_bytes()))

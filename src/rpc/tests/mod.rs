@@ -18,7 +18,14 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use quarry_chain::SettableClock;
+use quarry_chain::testing::TestChain;
 use quarry_core::consensus::ChainSpec;
+use quarry_http::testing::{Response, exchange};
+use quarry_mempool::testing::Running;
+use quarry_miner::{MinerConfig, MinerTask};
+use quarry_wallet::Wallet;
+use quarry_wallet::service::WalletService;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -27,13 +34,6 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{Cookie, NodeFile, RpcConfig, RpcContext, RpcUser};
-use crate::chain::SettableClock;
-use crate::chain::testing::TestChain;
-use crate::http::testing::{Response, exchange};
-use crate::mempool::testing::Running;
-use crate::miner::{self, MinerConfig, MinerTask};
-use crate::wallet::Wallet;
-use crate::wallet_service::WalletService;
 
 /// A test node without networking. Shuts down on drop.
 pub(crate) struct Node {
@@ -94,10 +94,11 @@ impl Node {
         let start_miner = || {
             let config = MinerConfig {
                 enabled: false,
-                ..miner::testing::paid(1)
+                ..quarry_miner::testing::paid(1)
             };
             let (handle, mempool) = (chain.handle().clone(), mempool.handle().clone());
-            miner::spawn(config, handle, mempool, chain.as_clock()).expect("the miner starts")
+            quarry_miner::spawn(config, handle, mempool, chain.as_clock())
+                .expect("the miner starts")
         };
         let (miner, miner_task) = has_miner.then(start_miner).unzip();
         let cookie = Arc::new(Cookie::create(dir.path()).expect("empty directory"));
@@ -124,7 +125,7 @@ impl Node {
             users,
         };
         let app = super::router(Arc::clone(&context), cookie, config, stop.clone());
-        let server = crate::http::serve("rpc", listener, app, super::limits(None), stop.clone());
+        let server = quarry_http::serve("rpc", listener, app, super::limits(None), stop.clone());
         NodeFile {
             pid: std::process::id(),
             rpc: address,

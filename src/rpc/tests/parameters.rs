@@ -1,10 +1,10 @@
 //! Every declared parameter is either honoured or rejected, never silently ignored.
 
+use quarry_chain::testing::{coinbase_coin, pay};
 use quarry_core::primitives::{BlockHash, BlockHeader, COIN, Encode};
 use serde_json::{Value, json};
 
 use super::Node;
-use crate::chain::testing::{coinbase_coin, pay};
 
 const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
@@ -228,7 +228,7 @@ fn load_on_startup_controls_the_startup_list() {
     node.call("createwallet", made);
     node.call("createwallet", json!(["till"]));
     let loaded = || {
-        let service = crate::wallet_service::WalletService::new(node.dir.path());
+        let service = quarry_wallet::service::WalletService::new(node.dir.path());
         service.load_startup_wallets();
         service.names()
     };

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::rpc::methods::by_category;
-use crate::rpc::schema::method::{Kind, Param};
-use crate::rpc::server::protocol::MAX_BATCH;
+use crate::methods::by_category;
+use crate::schema::method::{Kind, Param};
+use crate::server::protocol::MAX_BATCH;
 
 use super::Node;
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quarry_chain::testing::{key_hash, pay};
 use quarry_core::primitives::{BlockHash, COIN, Encode, OutPoint, Txid, UncheckedAmount};
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
@@ -10,9 +11,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::Node;
-use crate::chain::testing::{key_hash, pay};
-use crate::rpc::methods;
-use crate::rpc::results::{
+use crate::methods;
+use crate::results::{
     AddedNodeEntry, BanEntry, DecodedTransaction, Faucet, GenerateBlock, GetAddressBalance,
     GetBalances, GetBlock, GetBlockHeader, GetBlockchainInfo, GetMempoolInfo, GetMiningInfo,
     GetMiningStatus, GetNetworkInfo, GetNodeInfo, GetRawTransaction, GetTxOut, GetWalletBalance,
@@ -20,8 +20,8 @@ use crate::rpc::results::{
     PaymentEntry, PeerEntry, Reorg, ScanTxOutSet, SendFrom, SignRawTransaction, SpenderEntry,
     UnspentEntry,
 };
-use crate::rpc::schema::result;
-use crate::rpc::{Client, ClientError};
+use crate::schema::result;
+use crate::{Client, ClientError};
 
 /// One type that a method's result can have.
 struct ResultType {

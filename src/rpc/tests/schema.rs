@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::rpc::openrpc;
+use crate::openrpc;
 
 use super::Node;
 
@@ -116,7 +116,7 @@ fn every_example_can_be_called() {
 #[test]
 fn schema_checker_detects_mismatches() {
     let schema =
-        crate::rpc::schema::result::schema(r#"{"a": n, "b"?: ["hex", ...], "c": {"<x>": n, ...}}"#)
+        crate::schema::result::schema(r#"{"a": n, "b"?: ["hex", ...], "c": {"<x>": n, ...}}"#)
             .expect("valid notation");
     let fits = |value: Value| check(&schema, &value, "result").is_ok();
     assert!(fits(json!({ "a": 1, "c": { "k": 2 } })));

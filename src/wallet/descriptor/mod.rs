@@ -15,7 +15,7 @@ use std::sync::OnceLock;
 
 use bip32::{ChildNumber, Prefix, XPrv, XPub};
 pub(crate) use key_cache::KeyCache;
-pub(crate) use parse::DescriptorError;
+pub use parse::DescriptorError;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::{Address, PublicKey, SecretKey};
 use quarry_core::primitives::PubkeyHash;
@@ -25,7 +25,7 @@ use super::keychain::hd::fingerprint;
 
 /// A key origin (BIP380): the master key's fingerprint and the derivation path.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct KeyOrigin {
+pub struct KeyOrigin {
     /// The first four bytes of the hash of the master public key.
     pub fingerprint: [u8; 4],
     /// The child numbers. Hardened ones have the top bit set.
@@ -35,14 +35,14 @@ pub(crate) struct KeyOrigin {
 impl KeyOrigin {
     /// Formats the path, for example as `44h/1h/0h`.
     #[must_use]
-    pub(crate) fn path_text(&self) -> String {
+    pub fn path_text(&self) -> String {
         path_text(&self.path)
     }
 }
 
 /// A parsed P2PKH output descriptor, with or without its private key.
 #[derive(Clone)]
-pub(crate) struct Descriptor {
+pub struct Descriptor {
     key: Key,
 }
 
@@ -96,7 +96,7 @@ enum Wildcard {
 
 /// The public key that a descriptor yields at one index.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct DerivedKey {
+pub struct DerivedKey {
     /// The public key.
     pub public: PublicKey,
     /// The key origin. If the descriptor gives none, the descriptor's own key counts as the master
@@ -146,19 +146,19 @@ const ADDRESS_IN_FILES: u8 = 0;
 
 impl Descriptor {
     /// Creates a `pkh` descriptor for a private key.
-    pub(crate) fn of_secret(secret: SecretKey) -> Self {
+    pub fn of_secret(secret: SecretKey) -> Self {
         let key = Key::single(None, secret.public_key(), Some(secret));
         Self { key }
     }
 
     /// Creates a `pkh` descriptor for a public key.
-    pub(crate) fn of_public(public: PublicKey) -> Self {
+    pub fn of_public(public: PublicKey) -> Self {
         let key = Key::single(None, public, None);
         Self { key }
     }
 
     /// Creates an `addr` descriptor for a public key hash.
-    pub(crate) const fn of_hash(hash: PubkeyHash) -> Self {
+    pub const fn of_hash(hash: PubkeyHash) -> Self {
         Self {
             key: Key::Hash(hash),
         }
@@ -185,7 +185,7 @@ impl Descriptor {
 
     /// Returns whether the descriptor's path ends in `/*` or `/*h`.
     #[must_use]
-    pub(crate) fn is_ranged(&self) -> bool {
+    pub fn is_ranged(&self) -> bool {
         matches!(&self.key, Key::Extended(extended) if extended.is_ranged())
     }
 
@@ -206,7 +206,7 @@ impl Descriptor {
 
     /// Returns whether the descriptor contains a private key.
     #[must_use]
-    pub(crate) fn has_secret(&self) -> bool {
+    pub fn has_secret(&self) -> bool {
         match &self.key {
             Key::Hash(_) => false,
             Key::Single(single) => single.secret.is_some(),
@@ -216,7 +216,7 @@ impl Descriptor {
 
     /// Returns whether the public key is known, which an external signer needs.
     #[must_use]
-    pub(crate) const fn is_solvable(&self) -> bool {
+    pub const fn is_solvable(&self) -> bool {
         !matches!(self.key, Key::Hash(_))
     }
 
@@ -224,7 +224,7 @@ impl Descriptor {
     /// descriptor. The list ends early at an index from 2^31 on, at an invalid BIP32 child
     /// (probability below 2^-127), or at a hardened child that is not known.
     #[must_use]
-    pub(crate) fn hashes(&self, first: u32, end: u32) -> Vec<PubkeyHash> {
+    pub fn hashes(&self, first: u32, end: u32) -> Vec<PubkeyHash> {
         match &self.key {
             Key::Hash(hash) => vec![*hash],
             Key::Single(single) => vec![single.public.pubkey_hash()],
@@ -241,7 +241,7 @@ impl Descriptor {
 
     /// Returns the public key at `index`, if it is known.
     #[must_use]
-    pub(crate) fn public_key(&self, index: u32) -> Option<DerivedKey> {
+    pub fn public_key(&self, index: u32) -> Option<DerivedKey> {
         match &self.key {
             Key::Hash(_) => None,
             Key::Single(single) => Some(DerivedKey {
@@ -270,7 +270,7 @@ impl Descriptor {
 
     /// Returns the private key at `index`, if the descriptor contains one.
     #[must_use]
-    pub(crate) fn secret_key(&self, index: u32) -> Option<SecretKey> {
+    pub fn secret_key(&self, index: u32) -> Option<SecretKey> {
         match &self.key {
             Key::Hash(_) => None,
             Key::Single(single) => single.secret.clone(),
@@ -286,13 +286,13 @@ impl Descriptor {
 
     /// Formats the public descriptor for a network, with its checksum.
     #[must_use]
-    pub(crate) fn to_text(&self, spec: &ChainSpec) -> String {
+    pub fn to_text(&self, spec: &ChainSpec) -> String {
         with_checksum(self.public_body(Versions::of(spec), spec.address_version))
     }
 
     /// Formats the single-key public descriptor at `index`, with its checksum.
     #[must_use]
-    pub(crate) fn text_at(&self, index: u32, spec: &ChainSpec) -> String {
+    pub fn text_at(&self, index: u32, spec: &ChainSpec) -> String {
         match self.public_key(index) {
             None => self.to_text(spec),
             Some(key) => {
@@ -308,7 +308,7 @@ impl Descriptor {
     /// # Security
     /// The result can spend the descriptor's coins.
     #[must_use]
-    pub(crate) fn to_private_text(&self, spec: &ChainSpec) -> Option<Zeroizing<String>> {
+    pub fn to_private_text(&self, spec: &ChainSpec) -> Option<Zeroizing<String>> {
         self.private_body(Versions::of(spec)).map(|mut body| {
             let sum = checksum::of(&body).unwrap_or_default();
             // `private_body` reserved capacity for the checksum, so this does not reallocate.
@@ -467,7 +467,7 @@ impl Descriptor {
     /// Returns the descriptor's extended public key in the network's encoding, or `None` for a
     /// single key or an address.
     #[must_use]
-    pub(crate) fn extended_key(&self, spec: &ChainSpec) -> Option<String> {
+    pub fn extended_key(&self, spec: &ChainSpec) -> Option<String> {
         match &self.key {
             Key::Extended(extended) => Some(extended.public.to_string(Versions::of(spec).public)),
             Key::Single(_) | Key::Hash(_) => None,
@@ -479,7 +479,7 @@ impl Descriptor {
     /// # Security
     /// The result can spend the coins of every key derived from it.
     #[must_use]
-    pub(crate) fn extended_private_key(&self, spec: &ChainSpec) -> Option<Zeroizing<String>> {
+    pub fn extended_private_key(&self, spec: &ChainSpec) -> Option<Zeroizing<String>> {
         match &self.key {
             Key::Extended(extended) => {
                 let secret = extended.secret.as_ref()?;

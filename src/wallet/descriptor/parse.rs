@@ -21,7 +21,7 @@ const MAX_ALTERNATIVES: usize = 10;
 
 /// A descriptor parsing error. It never quotes the input, which may contain a private key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum DescriptorError {
+pub enum DescriptorError {
     /// A required checksum is missing.
     #[error("Missing checksum")]
     MissingChecksum,
@@ -62,7 +62,7 @@ impl Descriptor {
     ///
     /// # Errors
     /// [`DescriptorError`].
-    pub(crate) fn parse(text: &str, spec: &ChainSpec) -> Result<Self, DescriptorError> {
+    pub fn parse(text: &str, spec: &ChainSpec) -> Result<Self, DescriptorError> {
         derivable(strip_checksum(text)?, spec)
     }
 
@@ -71,7 +71,7 @@ impl Descriptor {
     ///
     /// # Errors
     /// [`DescriptorError`].
-    pub(crate) fn parse_all(text: &str, spec: &ChainSpec) -> Result<Vec<Self>, DescriptorError> {
+    pub fn parse_all(text: &str, spec: &ChainSpec) -> Result<Vec<Self>, DescriptorError> {
         let single = |text: &String| derivable(text, spec);
         expand(strip_checksum(text)?)?.iter().map(single).collect()
     }
@@ -80,10 +80,7 @@ impl Descriptor {
     ///
     /// # Errors
     /// [`DescriptorError`].
-    pub(crate) fn parse_checked(
-        text: &str,
-        spec: &ChainSpec,
-    ) -> Result<Vec<Self>, DescriptorError> {
+    pub fn parse_checked(text: &str, spec: &ChainSpec) -> Result<Vec<Self>, DescriptorError> {
         if text.contains('#') {
             Self::parse_all(text, spec)
         } else {
@@ -95,7 +92,7 @@ impl Descriptor {
     ///
     /// # Errors
     /// [`DescriptorError`].
-    pub(crate) fn checksum_of(text: &str) -> Result<String, DescriptorError> {
+    pub fn checksum_of(text: &str) -> Result<String, DescriptorError> {
         checksum::of(strip_checksum(text)?).ok_or(DescriptorError::Checksum)
     }
 }

@@ -7,7 +7,7 @@ use quarry_core::primitives::PubkeyHash;
 use serde::{Deserialize, Serialize};
 
 use super::hd::{AccountPublic, Branch, BranchPublic, GAP_LIMIT, INDEX_END};
-use crate::wallet::error::WalletError;
+use crate::error::WalletError;
 
 /// The change branch's gap limit is its address count divided by this, but at least [`GAP_LIMIT`].
 const CHANGE_GAP_DIVISOR: u32 = 64;

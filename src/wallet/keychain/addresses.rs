@@ -15,18 +15,18 @@ use quarry_core::primitives::{ChainId, PubkeyHash, unix_now};
 use super::account::{Account, AddressRecord, gap_limit};
 use super::hd::{self, Branch, INDEX_END, LOOKAHEAD};
 use super::secrets::Unlocked;
-use crate::wallet::descriptor::{DerivedKey, Descriptor, KeyOrigin};
-use crate::wallet::error::WalletError;
-use crate::wallet::persist::address_index::AddressLocation;
-use crate::wallet::persist::draws::Draw;
-use crate::wallet::persist::format::{ImportRecord, WalletFile};
-use crate::wallet::persist::io::WriteLock;
-use crate::wallet::persist::journal::RevealedAddress;
-use crate::wallet::wallet::Wallet;
+use crate::descriptor::{DerivedKey, Descriptor, KeyOrigin};
+use crate::error::WalletError;
+use crate::persist::address_index::AddressLocation;
+use crate::persist::draws::Draw;
+use crate::persist::format::{ImportRecord, WalletFile};
+use crate::persist::io::WriteLock;
+use crate::persist::journal::RevealedAddress;
+use crate::wallet::Wallet;
 
 /// The derivation state of one coin type: next indexes and imported ranges.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct AddressRanges {
+pub struct AddressRanges {
     /// The next index of the receiving branch.
     pub external: u32,
     /// The next index of the change branch.
@@ -76,7 +76,7 @@ impl Wallet {
 
     /// Returns the coin types for which the wallet has an account or an imported descriptor.
     #[must_use]
-    pub(crate) fn coin_types(&self) -> BTreeSet<u32> {
+    pub fn coin_types(&self) -> BTreeSet<u32> {
         let accounts = self.file.accounts.iter().map(|account| account.coin_type);
         let imports = self.file.imports.iter().map(|import| import.coin_type);
         accounts.chain(imports).collect()
@@ -85,7 +85,7 @@ impl Wallet {
     /// Returns the next `count` unrevealed addresses of each branch, except those that were among
     /// the next `count` at the time `before`. Another copy of the wallet may already have revealed them.
     /// Imported ranges are excluded, because all their addresses already belong to the wallet.
-    pub(crate) fn unrevealed(
+    pub fn unrevealed(
         &self,
         coin_type: u32,
         count: u32,
@@ -278,14 +278,14 @@ impl Wallet {
     /// Returns the public key and key origin of a wallet address, or `None` if only its hash is
     /// known.
     #[must_use]
-    pub(crate) fn public_key(&self, hash: &PubkeyHash) -> Option<DerivedKey> {
+    pub fn public_key(&self, hash: &PubkeyHash) -> Option<DerivedKey> {
         let (descriptor, index) = self.descriptor_of(hash)?;
         descriptor.public_key(index)
     }
 
     /// Returns the public descriptor that a wallet address derives from, and the address's index.
     #[must_use]
-    pub(crate) fn descriptor_of(&self, hash: &PubkeyHash) -> Option<(Descriptor, u32)> {
+    pub fn descriptor_of(&self, hash: &PubkeyHash) -> Option<(Descriptor, u32)> {
         let (source, index) = self.source_of(hash)?;
         Some((self.descriptor(source)?, index))
     }
@@ -293,7 +293,7 @@ impl Wallet {
     /// Like [`descriptor_of`](Self::descriptor_of), but does not parse the descriptor, which is
     /// faster for bulk lookups.
     #[must_use]
-    pub(crate) fn source_of(&self, hash: &PubkeyHash) -> Option<(Source, u32)> {
+    pub fn source_of(&self, hash: &PubkeyHash) -> Option<(Source, u32)> {
         match self.address_index.get(hash)? {
             AddressLocation::Phrase { account, address } => {
                 let known = self.file.accounts.get(account)?;
@@ -307,7 +307,7 @@ impl Wallet {
 
     /// Returns the public descriptor identified by `source`.
     #[must_use]
-    pub(crate) fn descriptor(&self, source: Source) -> Option<Descriptor> {
+    pub fn descriptor(&self, source: Source) -> Option<Descriptor> {
         match source {
             Source::Phrase { account, branch } => {
                 self.branch_descriptor(self.file.accounts.get(account)?, branch)
@@ -476,7 +476,7 @@ impl Wallet {
         branch: Branch,
         max_skipped: Option<usize>,
     ) -> Result<PubkeyHash, WalletError> {
-        crate::wallet::files::check_mounts(&self.path)?;
+        crate::files::check_mounts(&self.path)?;
         if self.file.next_import(coin_type, branch).is_some() {
             return self.next_address(coin_type, branch);
         }

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, Zeroizing};
 
 use super::mnemonic::fill_random;
-use crate::wallet::error::WalletError;
+use crate::error::WalletError;
 
 /// Maximum Argon2 memory: 1 GiB. This bounds what unlocking a malicious file can allocate.
 const MAX_MEMORY_KIB: u64 = 1 << 20;

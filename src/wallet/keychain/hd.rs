@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use sha2::Sha512;
 use zeroize::Zeroizing;
 
-use crate::wallet::error::WalletError;
+use crate::error::WalletError;
 
 /// BIP44's purpose level.
 const PURPOSE: u32 = 44;
@@ -202,7 +202,7 @@ mod tests {
     use quarry_core::keys::Address;
 
     use super::*;
-    use crate::wallet::keychain::mnemonic::Entropy;
+    use crate::keychain::mnemonic::Entropy;
 
     const ABANDON: &str = "abandon abandon abandon abandon abandon abandon abandon abandon abandon abandon abandon about";
 

@@ -5,21 +5,21 @@ use quarry_core::primitives::PubkeyHash;
 use super::account::Account;
 use super::addresses::{AddressRanges, OwnedAddress};
 use super::hd::{self, Branch, GAP_LIMIT, INDEX_END};
-use crate::wallet::descriptor::{Descriptor, KeyCache, KeyOrigin};
-use crate::wallet::error::WalletError;
-use crate::wallet::persist::address_index::AddressLocation;
-use crate::wallet::persist::format::ImportRecord;
-use crate::wallet::wallet::Wallet;
+use crate::descriptor::{Descriptor, KeyCache, KeyOrigin};
+use crate::error::WalletError;
+use crate::persist::address_index::AddressLocation;
+use crate::persist::format::ImportRecord;
+use crate::wallet::Wallet;
 
 /// Maximum number of indexes that one import may add to a range. Each takes about 50 µs to derive
 /// whenever the wallet is opened, so this many take one or two seconds.
-pub(crate) const MAX_IMPORT_RANGE: u32 = 20_000;
+pub const MAX_IMPORT_RANGE: u32 = 20_000;
 
 /// A request to import a descriptor.
 #[derive(Debug, Clone)]
 pub struct Import {
     /// The descriptor. It must contain private keys unless the wallet is watch-only.
-    pub(crate) descriptor: Descriptor,
+    pub descriptor: Descriptor,
     /// The half-open index range; ignored for an unranged descriptor.
     pub range: (u32, u32),
     /// The next index to reveal; defaults to the start of the range.
@@ -34,9 +34,9 @@ pub struct Import {
 
 /// A wallet descriptor and its state, as reported by `listdescriptors`.
 #[derive(Debug, Clone)]
-pub(crate) struct ListedDescriptor {
+pub struct ListedDescriptor {
     /// The descriptor.
-    pub(crate) descriptor: Descriptor,
+    pub descriptor: Descriptor,
     /// The half-open index range.
     pub range: (u32, u32),
     /// The next index to reveal.
@@ -77,7 +77,7 @@ impl Wallet {
 
     /// Returns whether the wallet has revealed addresses beyond the next index that `import`
     /// requests. An import never lowers that index, because addresses would be revealed twice.
-    pub(crate) fn is_past_next(&self, coin_type: u32, import: &Import) -> bool {
+    pub fn is_past_next(&self, coin_type: u32, import: &Import) -> bool {
         import.next.is_some_and(|next| {
             let descriptor = import.descriptor.to_file();
             self.file.imports.iter().any(|it| {
@@ -92,7 +92,7 @@ impl Wallet {
     /// # Errors
     /// If `private` is set: [`WalletError::Locked`], [`WalletError::WatchOnly`],
     /// [`WalletError::Corrupt`].
-    pub(crate) fn descriptors(
+    pub fn descriptors(
         &self,
         coin_type: u32,
         private: bool,

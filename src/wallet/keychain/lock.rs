@@ -7,9 +7,9 @@ use zeroize::Zeroizing;
 use super::encryption::KdfParams;
 use super::mnemonic::Entropy;
 use super::secrets::{Unlocked, put_secret};
-use crate::wallet::copies;
-use crate::wallet::error::WalletError;
-use crate::wallet::wallet::Wallet;
+use crate::copies;
+use crate::error::WalletError;
+use crate::wallet::Wallet;
 
 impl Wallet {
     /// Decrypts the secret into memory, and verifies that the file's HD addresses derive from it.

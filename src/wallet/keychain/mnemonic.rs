@@ -10,7 +10,7 @@ use bip39::{Language, Mnemonic};
 use quarry_core::util::input::is_invisible;
 use zeroize::{Zeroize, Zeroizing};
 
-use crate::wallet::error::{PhraseError, WalletError};
+use crate::error::{PhraseError, WalletError};
 
 /// Entropy of a new wallet in bytes: 12 words, 128 bits, the strength of a secp256k1 key.
 const NEW_ENTROPY_BYTES: usize = 16;

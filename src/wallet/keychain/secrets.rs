@@ -13,9 +13,9 @@ use super::account::AddressRecord;
 use super::encryption::{self, EncryptedSecret, KdfParams};
 use super::hd::{self, AccountKey};
 use super::mnemonic::Entropy;
-use crate::wallet::descriptor::Descriptor;
-use crate::wallet::error::WalletError;
-use crate::wallet::persist::format::{ImportRecord, SecretText, WalletFile};
+use crate::descriptor::Descriptor;
+use crate::error::WalletError;
+use crate::persist::format::{ImportRecord, SecretText, WalletFile};
 
 /// Stores the entropy in `file`: encrypted if there is a passphrase, otherwise as a plaintext
 /// phrase.

@@ -10,7 +10,7 @@ use super::mnemonic::Entropy;
 pub const TEST_PHRASE: &str = "test test test test test test test test test test test junk";
 
 /// Maximum number of test accounts. All get a full block subsidy on a new regtest chain.
-pub(crate) const MAX_TEST_ACCOUNTS: u32 = 100;
+pub const MAX_TEST_ACCOUNTS: u32 = 100;
 
 /// Returns the first `count` keys on a branch of the test phrase's regtest account.
 pub fn test_keys(branch: Branch, count: u32) -> Vec<SecretKey> {

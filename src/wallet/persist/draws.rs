@@ -10,7 +10,7 @@ use itertools::Itertools;
 use quarry_core::primitives::ChainId;
 use serde::{Deserialize, Serialize};
 
-use crate::wallet::keychain::hd::Branch;
+use crate::keychain::hd::Branch;
 
 /// The indexes `first..=last` of a branch, which one network has drawn.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

@@ -34,11 +34,11 @@ use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use super::io::{FileHash, WriteLock};
-use crate::wallet::descriptor::{Descriptor, KeyCache};
-use crate::wallet::error::WalletError;
-use crate::wallet::keychain::account::Account;
-use crate::wallet::keychain::encryption::EncryptedSecret;
-use crate::wallet::keychain::hd::{AccountKey, Branch, GAP_LIMIT, INDEX_END};
+use crate::descriptor::{Descriptor, KeyCache};
+use crate::error::WalletError;
+use crate::keychain::account::Account;
+use crate::keychain::encryption::EncryptedSecret;
+use crate::keychain::hd::{AccountKey, Branch, GAP_LIMIT, INDEX_END};
 
 /// The value of `format` in every version.
 const FORMAT: &str = "quarry-wallet";
@@ -78,7 +78,7 @@ pub(crate) struct WalletFile {
     version: u32,
     /// Creation time, in Unix seconds.
     created: u64,
-    /// The wallet ID; see [`wallet_id`](crate::wallet::keychain::hd::wallet_id).
+    /// The wallet ID; see [`wallet_id`](crate::keychain::hd::wallet_id).
     pub(crate) id: PubkeyHash,
     /// The plaintext recovery phrase, if the wallet has no passphrase.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -26,8 +26,8 @@ use serde::{Deserialize, Serialize};
 
 use super::io::{self, WriteLock};
 use super::journal::{parse_line, write_line};
-use crate::wallet::error::WalletError;
-use crate::wallet::tx_store::{BlockConflict, HistoryMark, TxRecord};
+use crate::error::WalletError;
+use crate::tx_store::{BlockConflict, HistoryMark, TxRecord};
 
 /// Suffix appended to the wallet file's path.
 const SUFFIX: &str = ".history";

@@ -22,7 +22,7 @@ use quarry_core::os::pod;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use crate::wallet::error::WalletError;
+use crate::error::WalletError;
 
 /// Maximum size of a wallet file: 64 MiB, about 300,000 addresses. This bounds memory use on load.
 const MAX_FILE_BYTES: u64 = 64 << 20;

@@ -34,8 +34,8 @@ use super::draws::{Draw, Draws};
 use super::io::{self, WriteLock};
 use super::outgoing::{Outgoing, OutgoingRecord, OutgoingSet};
 use super::payment_ids::{PaymentId, PaymentIds};
-use crate::wallet::error::WalletError;
-use crate::wallet::keychain::hd::Branch;
+use crate::error::WalletError;
+use crate::keychain::hd::Branch;
 
 /// Suffix appended to the wallet file's path.
 const SUFFIX: &str = ".sent";

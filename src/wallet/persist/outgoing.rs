@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 /// A transaction that the wallet sent, with its metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Outgoing {
+pub struct Outgoing {
     /// The signed transaction.
     pub tx: Transaction,
     /// The transaction ID.
@@ -33,7 +33,7 @@ pub(crate) struct Outgoing {
 impl Outgoing {
     /// Creates a record without comments or replacement links.
     #[must_use]
-    pub(crate) fn new(tx: Transaction, time: u64) -> Self {
+    pub fn new(tx: Transaction, time: u64) -> Self {
         Self {
             txid: tx.txid(),
             tx,

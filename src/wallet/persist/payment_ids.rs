@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// An idempotency key, with the request that first used it and that request's receipt.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PaymentId {
+pub struct PaymentId {
     pub(crate) chain: ChainId,
     pub(crate) id: String,
     /// A hash of the recipients and their amounts.

@@ -20,7 +20,7 @@ impl Psbt {
     /// # Errors
     /// [`PsbtError::Twice`] if two parts share an input, [`PsbtError::Different`] if a
     /// part is not of version 0, or [`PsbtError::Transaction`].
-    pub(crate) fn join(parts: &[Self], salt: &[u8; 32]) -> Result<Self, PsbtError> {
+    pub fn join(parts: &[Self], salt: &[u8; 32]) -> Result<Self, PsbtError> {
         if parts.iter().any(|part| part.version() != PsbtVersion::V0) {
             return Err(PsbtError::Different);
         }

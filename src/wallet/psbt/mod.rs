@@ -6,7 +6,7 @@
 //! the amount.
 
 mod join;
-pub(crate) mod version2;
+pub mod version2;
 
 use std::sync::{Arc, OnceLock};
 
@@ -32,7 +32,7 @@ const MAX_TEXT: usize = 4 << 20;
 
 /// An error in parsing, creating, combining or joining PSBTs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PsbtError {
+pub enum PsbtError {
     /// The input is not a Base64-encoded PSBT.
     #[error("TX decode failed: {0}")]
     Malformed(String),
@@ -55,7 +55,7 @@ pub(crate) enum PsbtError {
 
 /// A partially signed transaction.
 #[derive(Debug, Clone)]
-pub(crate) struct Psbt {
+pub struct Psbt {
     inner: bitcoin::Psbt,
     /// The unsigned transaction of `inner`, in Quarry's type. It never changes.
     tx: Transaction,
@@ -73,7 +73,7 @@ impl Eq for Psbt {}
 
 /// The signing progress of a PSBT input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum InputState {
+pub enum InputState {
     /// The previous transaction is missing, or the spent output is not P2PKH.
     NoCoin,
     /// The input has no valid signature.
@@ -86,7 +86,7 @@ pub(crate) enum InputState {
 
 /// A BIP32 derivation entry of a PSBT input or output.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PsbtKey {
+pub struct PsbtKey {
     /// The serialized public key.
     pub public: Vec<u8>,
     /// The master key fingerprint and derivation path.
@@ -95,7 +95,7 @@ pub(crate) struct PsbtKey {
 
 /// The fields of a PSBT input, for display.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct PsbtInput {
+pub struct PsbtInput {
     /// The previous transaction (`non_witness_utxo`).
     pub previous: Option<Transaction>,
     /// Partial signatures, as (public key, signature) pairs.
@@ -105,7 +105,7 @@ pub(crate) struct PsbtInput {
     /// The BIP32 derivations of the signing keys.
     pub keys: Vec<PsbtKey>,
     /// The final scriptSig.
-    pub(crate) final_script: Option<Script>,
+    pub final_script: Option<Script>,
 }
 
 impl Psbt {
@@ -113,7 +113,7 @@ impl Psbt {
     ///
     /// # Errors
     /// [`PsbtError::Signed`], [`PsbtError::Repeated`], [`PsbtError::Transaction`].
-    pub(crate) fn of(tx: &Transaction) -> Result<Self, PsbtError> {
+    pub fn of(tx: &Transaction) -> Result<Self, PsbtError> {
         check_inputs(tx)?;
         if tx.inputs.iter().any(|input| !input.script_sig.is_empty()) {
             return Err(PsbtError::Signed);
@@ -127,7 +127,7 @@ impl Psbt {
     ///
     /// # Errors
     /// [`PsbtError`].
-    pub(crate) fn parse(text: &str) -> Result<Self, PsbtError> {
+    pub fn parse(text: &str) -> Result<Self, PsbtError> {
         if text.len() > MAX_TEXT {
             return Err(PsbtError::Malformed("the PSBT is too long".to_owned()));
         }
@@ -146,13 +146,13 @@ impl Psbt {
 
     /// Encodes the PSBT in Base64.
     #[must_use]
-    pub(crate) fn to_text(&self) -> String {
+    pub fn to_text(&self) -> String {
         STANDARD.encode(self.serialize())
     }
 
     /// Returns the unsigned transaction.
     #[must_use]
-    pub(crate) const fn transaction(&self) -> &Transaction {
+    pub const fn transaction(&self) -> &Transaction {
         &self.tx
     }
 
@@ -160,7 +160,7 @@ impl Psbt {
     ///
     /// # Errors
     /// [`PsbtError::Different`].
-    pub(crate) fn combine(&mut self, other: &Self) -> Result<(), PsbtError> {
+    pub fn combine(&mut self, other: &Self) -> Result<(), PsbtError> {
         if self.version() != other.version() {
             return Err(PsbtError::Different);
         }
@@ -173,7 +173,7 @@ impl Psbt {
 
     /// Attaches an input's previous transaction. Does nothing unless it contains the input's
     /// outpoint.
-    pub(crate) fn put_previous(&mut self, input: usize, previous: &Transaction) {
+    pub fn put_previous(&mut self, input: usize, previous: &Transaction) {
         let Some(point) = self.point(input) else {
             return;
         };
@@ -185,7 +185,7 @@ impl Psbt {
     }
 
     /// Adds the BIP32 derivation of the key that signs an input.
-    pub(crate) fn put_input_key(&mut self, input: usize, key: &DerivedKey) {
+    pub fn put_input_key(&mut self, input: usize, key: &DerivedKey) {
         if let (Some(input), Some((public, source))) =
             (self.inner.inputs.get_mut(input), source(key))
         {
@@ -194,7 +194,7 @@ impl Psbt {
     }
 
     /// Adds the BIP32 derivation of an output's key, so that a signer can recognize change.
-    pub(crate) fn put_output_key(&mut self, output: usize, key: &DerivedKey) {
+    pub fn put_output_key(&mut self, output: usize, key: &DerivedKey) {
         if let (Some(output), Some((public, source))) =
             (self.inner.outputs.get_mut(output), source(key))
         {
@@ -204,14 +204,14 @@ impl Psbt {
 
     /// Returns the outpoint that an input spends.
     #[must_use]
-    pub(crate) fn point(&self, input: usize) -> Option<OutPoint> {
+    pub fn point(&self, input: usize) -> Option<OutPoint> {
         self.tx.inputs.get(input).map(|input| input.previous_output)
     }
 
     /// Returns the value and public key hash of the output that an input spends, as proven by the
     /// attached previous transaction.
     #[must_use]
-    pub(crate) fn coin(&self, input: usize) -> Option<(Amount, PubkeyHash)> {
+    pub fn coin(&self, input: usize) -> Option<(Amount, PubkeyHash)> {
         let previous = self.inner.inputs.get(input)?.non_witness_utxo.as_ref()?;
         let previous = from_rust_bitcoin(previous)?;
         let point = self.point(input)?;
@@ -224,14 +224,14 @@ impl Psbt {
 
     /// Returns whether an input is finalized. Unlike [`Psbt::state`], this verifies no signatures.
     #[must_use]
-    pub(crate) fn is_final(&self, input: usize) -> bool {
+    pub fn is_final(&self, input: usize) -> bool {
         let fields = self.inner.inputs.get(input);
         fields.is_some_and(|fields| fields.final_script_sig.is_some())
     }
 
     /// Returns an input's signing progress.
     #[must_use]
-    pub(crate) fn state(&self, input: usize) -> InputState {
+    pub fn state(&self, input: usize) -> InputState {
         if self.is_final(input) {
             return InputState::Final;
         }
@@ -246,7 +246,7 @@ impl Psbt {
 
     /// Signs an input. Returns `false` if it does not spend an output of `key`, is finalized, or
     /// requires a sighash type other than `SIGHASH_ALL`.
-    pub(crate) fn sign(&mut self, input: usize, key: &SecretKey) -> bool {
+    pub fn sign(&mut self, input: usize, key: &SecretKey) -> bool {
         let hash = key.public_key().pubkey_hash();
         let is_ours = self.coin(input).is_some_and(|(_, owner)| owner == hash);
         if !is_ours || self.is_final(input) || !self.allows_sighash_all(input) {
@@ -307,7 +307,7 @@ impl Psbt {
 
     /// Finalizes an input that has a valid signature, and clears its signing fields (BIP174, "Input
     /// Finalizer"). Verification hashes the whole transaction, so finalizing many inputs is slow.
-    pub(crate) fn finalize(&mut self, input: usize) {
+    pub fn finalize(&mut self, input: usize) {
         let owner = self.coin(input).map(|(_, hash)| hash);
         let script = owner.and_then(|hash| self.valid_script_sig(input, &hash));
         if let Some(script) = script {
@@ -319,7 +319,7 @@ impl Psbt {
     ///
     /// # Errors
     /// [`PsbtError::Different`] if `signed` is a different transaction.
-    pub(crate) fn finalize_as(&mut self, signed: &Transaction) -> Result<(), PsbtError> {
+    pub fn finalize_as(&mut self, signed: &Transaction) -> Result<(), PsbtError> {
         if without_signatures(signed.clone()) != self.tx {
             return Err(PsbtError::Different);
         }
@@ -341,14 +341,14 @@ impl Psbt {
 
     /// Returns whether every input is finalized.
     #[must_use]
-    pub(crate) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         let inputs = &self.inner.inputs;
         inputs.iter().all(|input| input.final_script_sig.is_some())
     }
 
     /// Returns the signed transaction, or `None` unless every input is finalized.
     #[must_use]
-    pub(crate) fn extract(&self) -> Option<Transaction> {
+    pub fn extract(&self) -> Option<Transaction> {
         let mut tx = self.tx.clone();
         for (input, fields) in tx.inputs.iter_mut().zip(&self.inner.inputs) {
             let script = fields.final_script_sig.as_ref()?;
@@ -359,7 +359,7 @@ impl Psbt {
 
     /// Returns the fields of an input.
     #[must_use]
-    pub(crate) fn input(&self, input: usize) -> PsbtInput {
+    pub fn input(&self, input: usize) -> PsbtInput {
         let Some(fields) = self.inner.inputs.get(input) else {
             return PsbtInput::default();
         };
@@ -385,14 +385,14 @@ impl Psbt {
 
     /// Returns the BIP32 derivations of an output.
     #[must_use]
-    pub(crate) fn output_keys(&self, output: usize) -> Vec<PsbtKey> {
+    pub fn output_keys(&self, output: usize) -> Vec<PsbtKey> {
         let fields = self.inner.outputs.get(output);
         fields.map_or_else(Vec::new, |fields| shown_keys(&fields.bip32_derivation))
     }
 
     /// Returns the fee, if the values of all inputs are known.
     #[must_use]
-    pub(crate) fn fee(&self) -> Option<Amount> {
+    pub fn fee(&self) -> Option<Amount> {
         let coins = (0..self.tx.inputs.len()).map(|input| self.coin(input).map(|(value, _)| value));
         let spent = Amount::checked_sum(coins.collect::<Option<Vec<_>>>()?)?;
         let made = self
@@ -440,7 +440,7 @@ fn output_at(tx: &Transaction, point: OutPoint) -> Option<&TxOut> {
 }
 
 /// Returns `tx` with empty input scripts.
-pub(crate) fn without_signatures(mut tx: Transaction) -> Transaction {
+pub fn without_signatures(mut tx: Transaction) -> Transaction {
     for input in &mut tx.inputs {
         input.script_sig = Script::default();
     }

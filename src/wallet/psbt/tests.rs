@@ -1,7 +1,7 @@
 //! Tests of creating, signing, combining and finalizing PSBTs, and of rejecting invalid ones.
 
 use super::*;
-use crate::wallet::testing::transaction;
+use crate::testing::transaction;
 use bitcoin::psbt::PsbtSighashType;
 
 fn key(number: u8) -> SecretKey {

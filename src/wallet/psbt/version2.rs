@@ -35,14 +35,16 @@ const OUT_SCRIPT: u8 = 0x04;
 /// Lock times from this value on are Unix times, and lower ones are heights.
 const LOCKTIME_THRESHOLD: u32 = 500_000_000;
 
-/// The flags of `PSBT_GLOBAL_TX_MODIFIABLE`.
-pub(crate) const INPUTS_MODIFIABLE: u8 = 1;
-pub(crate) const OUTPUTS_MODIFIABLE: u8 = 2;
-pub(crate) const HAS_SIGHASH_SINGLE: u8 = 4;
+/// The flag of `PSBT_GLOBAL_TX_MODIFIABLE` that allows changes of the inputs.
+pub const INPUTS_MODIFIABLE: u8 = 1;
+/// The flag of `PSBT_GLOBAL_TX_MODIFIABLE` that allows changes of the outputs.
+pub const OUTPUTS_MODIFIABLE: u8 = 2;
+/// The flag of `PSBT_GLOBAL_TX_MODIFIABLE` for a signature with `SIGHASH_SINGLE`.
+pub const HAS_SIGHASH_SINGLE: u8 = 4;
 
 /// The serialization of a PSBT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PsbtVersion {
+pub enum PsbtVersion {
     /// BIP174.
     V0 = 0,
     /// BIP370.
@@ -51,10 +53,13 @@ pub(crate) enum PsbtVersion {
 
 /// The optional version 2 fields of an input.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct InputLocks {
-    pub(crate) sequence: Option<u32>,
-    pub(crate) time: Option<u32>,
-    pub(crate) height: Option<u32>,
+pub struct InputLocks {
+    /// The input's sequence number.
+    pub sequence: Option<u32>,
+    /// The lowest lock time that the input requires, as a Unix time.
+    pub time: Option<u32>,
+    /// The lowest lock time that the input requires, as a height.
+    pub height: Option<u32>,
 }
 
 /// The key-value pairs of one map.
@@ -220,7 +225,7 @@ fn check_version_0(psbt: &bitcoin::Psbt) -> Result<(), PsbtError> {
 
 impl Psbt {
     /// Like [`of`](Self::of), in the given version.
-    pub(crate) fn of_version(tx: &Transaction, version: PsbtVersion) -> Result<Self, PsbtError> {
+    pub fn of_version(tx: &Transaction, version: PsbtVersion) -> Result<Self, PsbtError> {
         let mut psbt = Self::of(tx)?;
         if version == PsbtVersion::V0 {
             return Ok(psbt);
@@ -251,7 +256,8 @@ impl Psbt {
         Ok(psbt)
     }
 
-    pub(crate) const fn version(&self) -> PsbtVersion {
+    /// The version in which this PSBT is written.
+    pub const fn version(&self) -> PsbtVersion {
         if self.inner.version == PsbtVersion::V2 as u32 {
             PsbtVersion::V2
         } else {
@@ -272,12 +278,12 @@ impl Psbt {
     }
 
     /// The lock time that applies if no input requires one.
-    pub(crate) fn fallback_lock_time(&self) -> Option<u32> {
+    pub fn fallback_lock_time(&self) -> Option<u32> {
         optional(&self.inner.unknown, GLOBAL_FALLBACK_LOCKTIME).ok()?
     }
 
     /// The flags of `PSBT_GLOBAL_TX_MODIFIABLE`.
-    pub(crate) fn modifiable(&self) -> Option<u8> {
+    pub fn modifiable(&self) -> Option<u8> {
         optional(&self.inner.unknown, GLOBAL_TX_MODIFIABLE).ok()?
     }
 
@@ -294,7 +300,8 @@ impl Psbt {
         Some((ours & theirs) | ((ours | theirs) & HAS_SIGHASH_SINGLE))
     }
 
-    pub(crate) fn input_locks(&self, input: usize) -> Option<InputLocks> {
+    /// The optional version 2 fields of the input with this index.
+    pub fn input_locks(&self, input: usize) -> Option<InputLocks> {
         InputLocks::read(&self.inner.inputs.get(input)?.unknown).ok()
     }
 }

@@ -4,7 +4,7 @@
 use quarry_core::primitives::{ChainId, Txid};
 
 use super::context::WalletContext;
-use crate::wallet::{Outgoing, TxStore, Wallet, WalletError};
+use crate::{Outgoing, TxStore, Wallet, WalletError};
 
 /// Abandons under the wallet's other names those of `txids` that are outgoing and unconfirmed.
 pub(super) fn share_abandoned(

@@ -1,11 +1,11 @@
 //! Where a block or an address stands in the chain, and from which depth a block is settled.
 
+use quarry_chain::ChainReader;
 use quarry_core::primitives::{BlockHash, PubkeyHash};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use crate::chain::ChainReader;
-use crate::wallet::BlockConflict;
+use crate::BlockConflict;
 
 /// Confirmations from which a block is not expected to be replaced.
 pub(super) const SETTLED_DEPTH: u32 = 100;

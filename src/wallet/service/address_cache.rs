@@ -8,30 +8,27 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{PubkeyHash, Script};
 
-use crate::wallet::Descriptor;
+use crate::Descriptor;
 
 /// Cache capacity, at about 500 bytes per entry. The cache is cleared when it is full.
 const MAX_ENTRIES: usize = 100_000;
 
 /// The display data of an address.
 #[derive(Debug)]
-pub(crate) struct AddressDisplay {
-    pub(crate) address: String,
+pub struct AddressDisplay {
+    /// The address in Base58.
+    pub address: String,
     /// The scriptPubKey in hex.
-    pub(crate) script: String,
+    pub script: String,
     /// The address's own descriptor; `None` if it is not solvable.
-    pub(crate) descriptor: Option<String>,
+    pub descriptor: Option<String>,
     /// The wallet descriptor that the address derives from.
-    pub(crate) parent: Option<Arc<str>>,
+    pub parent: Option<Arc<str>>,
 }
 
 impl AddressDisplay {
     /// `source` is the parent descriptor and the address's derivation index.
-    pub(crate) fn new(
-        hash: &PubkeyHash,
-        source: Option<(&Descriptor, u32)>,
-        spec: &ChainSpec,
-    ) -> Self {
+    pub fn new(hash: &PubkeyHash, source: Option<(&Descriptor, u32)>, spec: &ChainSpec) -> Self {
         let solvable = source.filter(|(descriptor, _)| descriptor.is_solvable());
         Self {
             address: Address::new(*hash, spec.address_version).to_string(),
@@ -48,7 +45,7 @@ pub(crate) struct AddressCache {
     entries: HashMap<PubkeyHash, Arc<AddressDisplay>>,
     /// Interned parent descriptors.
     parents: HashSet<Arc<str>>,
-    /// [`Wallet::key_changes`](crate::wallet::Wallet::key_changes) when the entries were computed.
+    /// [`Wallet::key_changes`](crate::Wallet::key_changes) when the entries were computed.
     key_changes: u64,
 }
 

@@ -7,10 +7,10 @@ use quarry_core::primitives::{Amount, PubkeyHash};
 use super::context::WalletContext;
 use super::error::Error;
 use super::open::OpenWallet;
-use crate::wallet::{Branch, Wallet};
+use crate::{Branch, Wallet};
 
 /// Draws an address that nobody has paid on this network, and gives it `label` unless that is empty.
-pub(crate) fn draw(
+pub fn draw(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
     branch: Branch,
@@ -41,7 +41,7 @@ pub(crate) fn draw(
 
 /// The address book: each labelled or revealed receiving address, with its label (empty by default)
 /// and whether it belongs to the wallet.
-pub(crate) fn labelled(wallet: &Wallet, coin_type: u32) -> BTreeMap<PubkeyHash, (String, bool)> {
+pub fn labelled(wallet: &Wallet, coin_type: u32) -> BTreeMap<PubkeyHash, (String, bool)> {
     let owned = wallet.addresses(coin_type);
     let listed = owned.iter().filter(|owned| !owned.is_change());
     let mut all: BTreeMap<PubkeyHash, (String, bool)> = listed
@@ -77,7 +77,7 @@ impl Groups {
 
 /// The wallet's addresses with their trusted balances, grouped by the common-input and change
 /// heuristics.
-pub(crate) fn groupings(open: &OpenWallet<'_>) -> Vec<Vec<(PubkeyHash, Amount)>> {
+pub fn groupings(open: &OpenWallet<'_>) -> Vec<Vec<(PubkeyHash, Amount)>> {
     let mut groups = Groups::default();
     let is_change = |hash: &PubkeyHash| {
         let owned = open.address(hash);

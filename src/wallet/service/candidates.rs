@@ -5,12 +5,12 @@
 use std::collections::BTreeSet;
 
 use itertools::Itertools;
+use quarry_chain::storage::Order;
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash};
 
 use super::context::WalletContext;
-use crate::storage::Order;
-use crate::wallet::spend::coin_selection::{INPUT_BYTES, tx_bytes};
-use crate::wallet::{FeeRate, ListedCoin, PaymentError, TxStore};
+use crate::spend::coin_selection::{INPUT_BYTES, tx_bytes};
+use crate::{FeeRate, ListedCoin, PaymentError, TxStore};
 
 /// The size of each group of confirmed candidates. It must exceed the 675 inputs of the largest
 /// transaction, or a payment that is possible could fail.
@@ -22,7 +22,7 @@ const SAFE_MATURITY: u32 = 100;
 /// Returns a coin's [origin](TxStore::origin). On a chain like `regtest`, which forks only on demand
 /// and whose consensus rules protect rewards, it is `None`: all coins are then equal, as in Bitcoin
 /// Core.
-pub(crate) fn origin(
+pub fn origin(
     context: &WalletContext,
     store: &TxStore,
     point: OutPoint,

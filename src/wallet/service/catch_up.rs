@@ -14,7 +14,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How far the node is from its network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Lag {
+pub enum Lag {
+    /// The node has all that it knows of.
     None,
     /// The node looks for its peers, fetches the last few blocks, or fills its mempool.
     Brief,
@@ -24,7 +25,7 @@ pub(crate) enum Lag {
 
 impl Lag {
     /// Measures the lag. The result holds for the wallets that are synced afterwards.
-    pub(crate) fn of(context: &WalletContext) -> Self {
+    pub fn of(context: &WalletContext) -> Self {
         Self::at(context, context.peers.progress())
     }
 
@@ -46,7 +47,7 @@ impl Lag {
 ///
 /// # Errors
 /// [`Error::CatchingUp`] if the lag is long, or outlasts the timeout.
-pub(crate) fn wait(context: &WalletContext) -> Result<(), Error> {
+pub fn wait(context: &WalletContext) -> Result<(), Error> {
     wait_until(context, Instant::now() + TIMEOUT)
 }
 
@@ -75,8 +76,8 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use super::*;
-    use crate::rpc::tests::Node;
-    use crate::wallet_service::Peers;
+    use crate::service::Peers;
+    use crate::service::testing::Node;
 
     const SYNCED: Progress = Progress {
         is_behind: false,
@@ -109,7 +110,7 @@ mod tests {
         let queries = AtomicU32::new(0);
         WalletContext {
             peers: Arc::new(Scripted { progress, queries }),
-            ..node.context.wallet_context()
+            ..node.context.clone()
         }
     }
 

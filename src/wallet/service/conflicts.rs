@@ -1,14 +1,14 @@
 //! Finds the blocks that double-spend the non-wallet inputs of wallet transactions, or the inputs of
 //! their ancestors. Such a block may involve no wallet address, so a rescan skips it.
 
+use quarry_chain::ChainReader;
 use quarry_core::primitives::{OutPoint, Transaction, Txid};
 
 use super::active_chain::is_in_chain_of;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::side_blocks;
-use crate::chain::ChainReader;
-use crate::wallet::{BlockConflict, TxStore};
+use crate::{BlockConflict, TxStore};
 
 /// Adds to the store the conflicts of `txids` that it has not seen.
 pub(super) fn find_conflicts(

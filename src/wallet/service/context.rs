@@ -3,31 +3,32 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use quarry_chain::{ChainHandle, ChainReader, Clock};
 use quarry_core::consensus::{ChainSpec, Retarget};
 use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
+use quarry_mempool::MempoolHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::error::{Error, db_read};
-use crate::chain::{ChainHandle, ChainReader, Clock};
-use crate::mempool::MempoolHandle;
-use crate::wallet::FeeRate;
+use crate::FeeRate;
 
 /// How much the node has of what its peers have.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Progress {
+pub struct Progress {
     /// Whether the best known chain is more than a few blocks ahead.
-    pub(crate) is_behind: bool,
+    pub is_behind: bool,
     /// Whether the node still looks for its first peers, or has yet to fetch their mempool.
-    pub(crate) is_connecting: bool,
+    pub is_connecting: bool,
     /// The height up to which the node has the blocks of the best known chain.
-    pub(crate) height: u32,
+    pub height: u32,
     /// The height of that chain.
-    pub(crate) target: u32,
+    pub target: u32,
 }
 
 /// What wallets need to know about the network. The methods may read a file.
-pub(crate) trait Peers: Send + Sync {
+pub trait Peers: Send + Sync {
+    /// How far the node has caught up with its peers.
     fn progress(&self) -> Progress;
 
     /// Whether the node is about to get blocks that may change what has become of a payment.
@@ -39,12 +40,15 @@ pub(crate) trait Peers: Send + Sync {
 
 /// Handles to the chain, mempool and clock that wallets sync with. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct WalletContext {
+pub struct WalletContext {
+    /// The chain that the wallets follow.
     pub chain: ChainHandle,
+    /// The mempool that the wallets follow, and that gets their payments.
     pub mempool: MempoolHandle,
-    pub(crate) peers: Arc<dyn Peers>,
+    /// The state of the network.
+    pub peers: Arc<dyn Peers>,
     /// Holds the wallets and their indexes.
-    pub(crate) data_dir: PathBuf,
+    pub data_dir: PathBuf,
     /// Source of Unix time for wallet records.
     pub clock: Clock,
     /// Cancelled at shutdown, which interrupts rescans.
@@ -69,7 +73,7 @@ impl WalletContext {
     }
 
     /// The lowest fee rate that the mempool accepts, which rises when it is full.
-    pub(crate) fn minimum_fee_rate(&self) -> FeeRate {
+    pub fn minimum_fee_rate(&self) -> FeeRate {
         let info = self.mempool.info_blocking();
         FeeRate::per_kilobyte(info.map_or(0, |info| info.min_fee_rate.max(info.min_relay_fee)))
     }

@@ -4,13 +4,14 @@
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashSet};
 
+use quarry_chain::ChainReader;
 use quarry_core::primitives::PubkeyHash;
+use quarry_core::util::limits::small_in_tests;
 
 use super::active_chain::is_used_up_to;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use crate::chain::ChainReader;
-use crate::wallet::{AddressRanges, LOOKAHEAD, Wallet};
+use crate::{AddressRanges, LOOKAHEAD, Wallet};
 
 pub(super) struct Discovery {
     coin_type: u32,
@@ -157,7 +158,7 @@ pub(super) fn search_if_restored(
 /// Searches far beyond the lookahead, which is too slow for every load. Such gaps come from labelled
 /// addresses of other networks, and from releases up to 0.7.0, in which no networks shared an address.
 pub(super) fn search_widely(view: &ChainReader, wallet: &mut Wallet) -> Result<(), Error> {
-    discover_derived(view, wallet, crate::limit(50_000, 2 * LOOKAHEAD)).map(drop)
+    discover_derived(view, wallet, small_in_tests(50_000, 2 * LOOKAHEAD)).map(drop)
 }
 
 /// Reveals the addresses of the phrase that the chain pays. If there is none, returns the unrevealed

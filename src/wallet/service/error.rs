@@ -7,12 +7,13 @@ use std::path::PathBuf;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, OutPoint, Txid};
 use quarry_core::util::input::quoted;
+use quarry_mempool::RejectError;
 
-use crate::mempool::RejectError;
-use crate::wallet::{PaymentError, WalletError};
+use crate::{PaymentError, WalletError};
 
 /// Why a wallet operation failed.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "its message describes each variant")]
 pub enum Error {
     #[error(transparent)]
     Wallet(#[from] WalletError),
@@ -105,6 +106,7 @@ pub enum Error {
 
 /// Why a transaction's fee cannot be bumped.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "its message describes each variant")]
 pub enum BumpError {
     #[error("Transaction has been mined, or is conflicted with a mined transaction")]
     NotPending,
@@ -146,7 +148,7 @@ pub enum BumpError {
 impl Error {
     /// Whether no transaction can be built from the wallet's coins on the given terms. Bitcoin Core
     /// reports all such failures with one code, which depends on the method.
-    pub(crate) const fn is_creation_failure(&self) -> bool {
+    pub const fn is_creation_failure(&self) -> bool {
         match self {
             Self::Payment(error) => !matches!(error, PaymentError::Wallet(_)),
             Self::MempoolChainLimit | Self::StuckTransaction { .. } => true,

@@ -8,17 +8,15 @@ use super::open::{OpenWallet, wallet_transaction};
 use super::relatives::ancestor_fee;
 use super::spend;
 use super::spend::{SpendRequest, TxMetadata};
-use crate::wallet::spend::coin_selection::tx_bytes;
-use crate::wallet::{
-    self, FeeRate, PaymentTag, PreparedTransaction, SignedTransaction, WalletCoin,
-};
+use crate::spend::coin_selection::tx_bytes;
+use crate::{FeeRate, PaymentTag, PreparedTransaction, SignedTransaction, WalletCoin};
 
 /// Default fee rate increase in sat/kvB (Bitcoin Core, `WALLET_INCREMENTAL_RELAY_FEE`).
 const DEFAULT_INCREMENT: u64 = 5_000;
 
 /// The fee rate of a replacement.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum BumpRate {
+pub enum BumpRate {
     /// This rate, which must pay for the replacement.
     Exactly(FeeRate),
     /// The original rate plus a default increase, or this rate if it is higher.
@@ -26,23 +24,24 @@ pub(crate) enum BumpRate {
 }
 
 /// The options of a replacement.
-pub(crate) struct BumpRequest {
-    pub(crate) rate: BumpRate,
+pub struct BumpRequest {
+    /// How the new fee rate is chosen.
+    pub rate: BumpRate,
     /// Outputs that replace the original ones.
-    pub(crate) outputs: Option<Vec<(PubkeyHash, Amount)>>,
+    pub outputs: Option<Vec<(PubkeyHash, Amount)>>,
     /// Index of the original output that pays the increase; by default the change.
-    pub(crate) change_index: Option<usize>,
+    pub change_index: Option<usize>,
     /// Whether the replacement signals BIP125 replaceability.
-    pub(crate) replaceable: bool,
+    pub replaceable: bool,
     /// Whether inputs may belong to others, who sign a PSBT later.
-    pub(crate) allows_foreign_inputs: bool,
+    pub allows_foreign_inputs: bool,
     /// Maximum absolute fee.
-    pub(crate) max_fee: Amount,
+    pub max_fee: Amount,
 }
 
 /// Builds the unsigned replacement of a wallet transaction. Also returns the original fee. It
 /// spends every original input, so that no two versions of the payment can both confirm.
-pub(crate) fn prepare_replacement(
+pub fn prepare_replacement(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
     txid: &Txid,
@@ -225,7 +224,7 @@ impl Original {
 }
 
 /// Metadata for the replacement of `txid`, which inherits its comments.
-pub(crate) fn replacement_metadata(open: &OpenWallet<'_>, txid: Txid) -> TxMetadata {
+pub fn replacement_metadata(open: &OpenWallet<'_>, txid: Txid) -> TxMetadata {
     let sent = open.wallet.outgoing_payment(&open.chain, &txid);
     let (comment, to) = sent
         .map(|sent| (sent.comment.clone(), sent.to.clone()))
@@ -240,7 +239,7 @@ pub(crate) fn replacement_metadata(open: &OpenWallet<'_>, txid: Txid) -> TxMetad
 
 /// Broadcasts a child that spends the wallet's outputs of `txid` back to the wallet, with a fee
 /// that raises the whole package to `rate`.
-pub(crate) fn send_child(
+pub fn send_child(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
     txid: Txid,
@@ -259,7 +258,7 @@ pub(crate) fn send_child(
     if coins.is_empty() {
         return Err(BumpError::NoWalletOutput.into());
     }
-    let coins = wallet::worth_spending(coins, rate)?;
+    let coins = crate::worth_spending(coins, rate)?;
     let hash = spend::change_address(context, open)?;
     let request = SpendRequest {
         max_fee,

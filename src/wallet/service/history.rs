@@ -10,7 +10,7 @@ use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::index::Index;
 use super::journal::record_outgoing;
-use crate::wallet::{Outgoing, TxRecord, TxStatus, TxStore, Wallet, WalletTx};
+use crate::{Outgoing, TxRecord, TxStatus, TxStore, Wallet, WalletTx};
 
 /// The rewards that a rescan saves as it reads their blocks, so that [`save`] need not read them again.
 pub(super) struct NewRewards {

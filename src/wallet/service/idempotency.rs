@@ -15,7 +15,7 @@ use super::fate::Fate;
 use super::open::OpenWallet;
 use super::spend_request::SpendRequest;
 use super::tagged::{self, Tagged};
-use crate::wallet::{PaymentId, PaymentTag, SignedTransaction, WalletTx};
+use crate::{PaymentId, PaymentTag, SignedTransaction, WalletTx};
 
 /// The longest key in characters, as in Stripe's API.
 const MAX_CHARACTERS: usize = 255;
@@ -172,7 +172,7 @@ impl KeyedRequest {
 }
 
 /// Returns the current version of the payment with the key `id`.
-pub(crate) fn find<'a>(
+pub fn find<'a>(
     context: &WalletContext,
     open: &'a OpenWallet<'_>,
     id: &str,

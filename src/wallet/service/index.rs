@@ -7,25 +7,26 @@
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
+use quarry_chain::ChainReader;
+use quarry_chain::storage::{self, StorageError, TableDb, mentions_disk_failure, network_path};
 use quarry_core::os::files::create_private_dir_all;
 use quarry_core::primitives::PubkeyHash;
+use quarry_core::util::limits::small_in_tests;
 use quarry_core::util::log;
 
 use super::active_chain::{is_active, is_used_up_to};
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use crate::chain::ChainReader;
-use crate::storage::{self, StorageError, TableDb, mentions_disk_failure, network_path};
-use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
+use crate::{TxStore, Wallet, coinbase_confirmations};
 
 /// The directory of the indexes, within that of a network.
-pub(crate) const INDEX_DIRECTORY: &str = "wallet-index";
+pub const INDEX_DIRECTORY: &str = "wallet-index";
 const FORMAT_VERSION: u32 = 4;
 
 /// Rows in memory at which a checkpoint is written: those of 3,000 rewards, or about 1 MiB. With
 /// more, a start would replay more blocks; with fewer, small wallets would each open a database.
 fn checkpoint_rows() -> usize {
-    crate::limit(6_000, 24)
+    small_in_tests(6_000, 24)
 }
 
 /// The same for the rows that a start has replayed, which every later start would replay again.

@@ -2,7 +2,7 @@
 
 use super::active_chain::SETTLED_DEPTH;
 use super::context::WalletContext;
-use crate::wallet::{Outgoing, PaymentId, TxStore, Wallet, WalletError};
+use crate::{Outgoing, PaymentId, TxStore, Wallet, WalletError};
 
 /// Appends transactions to the wallet's journal, which occasionally prunes settled ones.
 ///

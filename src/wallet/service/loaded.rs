@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use quarry_chain::Clock;
 use quarry_core::primitives::{BlockHash, OutPoint, PubkeyHash, Transaction};
 use quarry_core::util::log;
 use quarry_core::util::sync::lock;
@@ -30,8 +31,7 @@ use super::index::Index;
 use super::open::OpenWallet;
 use super::rescan;
 use super::sync::SyncState;
-use crate::chain::Clock;
-use crate::wallet::{Wallet, WalletError, WalletStamp, stamp_of};
+use crate::{Wallet, WalletError, WalletStamp, stamp_of};
 
 /// How often, and at which interval, a busy wallet is checked before it is taken to be rescanning.
 const IDLE_POLLS: u32 = 200;
@@ -39,7 +39,7 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A handle to a loaded wallet. Clones share the same wallet.
 #[derive(Clone)]
-pub(crate) struct LoadedWallet {
+pub struct LoadedWallet {
     inner: Arc<Inner>,
 }
 
@@ -118,22 +118,24 @@ impl LoadedWallet {
     }
 
     /// The wallet name; empty for the default wallet.
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.inner.name
     }
 
-    pub(crate) fn set_created_blank(&self, is_blank: bool) {
+    /// Records whether `createwallet` was called with `blank`.
+    pub fn set_created_blank(&self, is_blank: bool) {
         self.inner
             .is_created_blank
             .store(is_blank, Ordering::Relaxed);
     }
 
-    pub(crate) fn is_created_blank(&self) -> bool {
+    /// Whether `createwallet` was called with `blank`.
+    pub fn is_created_blank(&self) -> bool {
         self.inner.is_created_blank.load(Ordering::Relaxed)
     }
 
     /// The path of the wallet file.
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.inner.path
     }
 
@@ -147,7 +149,7 @@ impl LoadedWallet {
     ///
     /// # Errors
     /// The wallet cannot be opened.
-    pub(crate) fn with_keys<T>(&self, work: impl FnOnce(&mut Wallet) -> T) -> Result<T, Error> {
+    pub fn with_keys<T>(&self, work: impl FnOnce(&mut Wallet) -> T) -> Result<T, Error> {
         let mut state = self.state();
         state.lock_if_due();
         Ok(work(state.open(&self.inner.path)?))
@@ -158,7 +160,7 @@ impl LoadedWallet {
     ///
     /// # Errors
     /// The wallet cannot be opened or synced.
-    pub(crate) fn with_synced<T>(
+    pub fn with_synced<T>(
         &self,
         context: &WalletContext,
         work: impl FnOnce(&mut OpenWallet<'_>) -> T,
@@ -291,7 +293,7 @@ impl LoadedWallet {
 
     /// Returns the display data for `hashes`, calling `make` with the index of each cache miss.
     /// `key_changes` is the wallet's counter from when the hashes were collected.
-    pub(crate) fn address_displays(
+    pub fn address_displays(
         &self,
         key_changes: u64,
         hashes: &[PubkeyHash],
@@ -322,7 +324,7 @@ impl LoadedWallet {
     ///
     /// # Errors
     /// Another rescan is in progress, or the wallet cannot be opened or synced.
-    pub(crate) fn rescan(
+    pub fn rescan(
         &self,
         context: &WalletContext,
         heights: Option<RangeInclusive<u32>>,
@@ -361,7 +363,7 @@ impl LoadedWallet {
     }
 
     /// Aborts the [`rescan`](Self::rescan) in progress. Returns `false` if there is none.
-    pub(crate) fn abort_rescan(&self) -> bool {
+    pub fn abort_rescan(&self) -> bool {
         let running = lock(&self.inner.rescan)
             .take()
             .filter(|it| !it.is_cancelled());
@@ -373,7 +375,7 @@ impl LoadedWallet {
     ///
     /// # Errors
     /// The passphrase is wrong, or the wallet is unencrypted or cannot be opened.
-    pub(crate) fn unlock(
+    pub fn unlock(
         &self,
         passphrase: &str,
         duration: Duration,
@@ -414,7 +416,7 @@ impl LoadedWallet {
     ///
     /// # Errors
     /// The wallet is unencrypted or cannot be opened.
-    pub(crate) fn lock(&self) -> Result<(), Error> {
+    pub fn lock(&self) -> Result<(), Error> {
         let mut state = self.state();
         state.locks_at = None;
         state.set_timer(None);
@@ -588,7 +590,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wallet::KdfParams;
+    use crate::KdfParams;
 
     #[test]
     fn stale_handle_cannot_use_an_unloaded_wallet() {

@@ -9,8 +9,8 @@ use super::context::WalletContext;
 use super::fate::SHALLOW_DEPTH;
 use super::open::OpenWallet;
 use super::spend::{is_spendable, wallet_coin};
-use crate::wallet::spend::coin_selection::INPUT_BYTES;
-use crate::wallet::{ListedCoin, WalletCoin};
+use crate::spend::coin_selection::INPUT_BYTES;
+use crate::{ListedCoin, WalletCoin};
 
 /// Coins per transaction, which then has 89 kB of the 100 kB that nodes relay.
 const MAX_INPUTS: u64 = 600;
@@ -20,7 +20,7 @@ const MAX_INPUTS: u64 = 600;
 ///
 /// The merged coin is only as safe as the youngest of them. Coins are therefore merged only with those
 /// of a similar depth, so that the wallet keeps safe coins to pay with.
-pub(crate) fn coins_to_merge(
+pub fn coins_to_merge(
     context: &WalletContext,
     open: &OpenWallet<'_>,
     address: Option<PubkeyHash>,

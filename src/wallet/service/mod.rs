@@ -29,33 +29,35 @@
 mod abandoned;
 mod active_chain;
 mod address_cache;
-pub(crate) mod addresses;
+pub mod addresses;
 mod candidates;
-pub(crate) mod catch_up;
+pub mod catch_up;
 mod conflicts;
 mod context;
 mod discovery;
 mod error;
-pub(crate) mod fate;
-pub(crate) mod fee_bump;
+pub mod fate;
+pub mod fee_bump;
 mod history;
-pub(crate) mod idempotency;
+pub mod idempotency;
 mod index;
 mod journal;
 mod loaded;
 mod merge;
 mod open;
-pub(crate) mod pay;
-pub(crate) mod psbt;
+pub mod pay;
+pub mod psbt;
 mod rebroadcast;
 mod relatives;
 mod rescan;
 mod side_blocks;
-pub(crate) mod spend;
+pub mod spend;
 mod spend_request;
 mod startup;
 mod sync;
 mod tagged;
+#[cfg(test)]
+mod testing;
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -63,25 +65,25 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use std::{fs, io};
 
-pub(crate) use address_cache::AddressDisplay;
-pub(crate) use candidates::origin;
-pub(crate) use context::{Peers, Progress, WalletContext};
-pub(crate) use error::{BumpError, Error};
+pub use address_cache::AddressDisplay;
+pub use candidates::origin;
+pub use context::{Peers, Progress, WalletContext};
+pub use error::{BumpError, Error};
 use fate::{ChangeLog, PaymentEvent};
-pub(crate) use index::INDEX_DIRECTORY;
-pub(crate) use loaded::LoadedWallet;
-pub(crate) use merge::coins_to_merge;
-pub(crate) use open::{OpenWallet, wallet_transaction};
+pub use index::INDEX_DIRECTORY;
+pub use loaded::LoadedWallet;
+pub use merge::coins_to_merge;
+pub use open::{OpenWallet, wallet_transaction};
 use quarry_core::primitives::{Amount, BlockHash, PubkeyHash, Transaction};
 use quarry_core::util::log;
 use quarry_core::util::sync::lock;
-pub(crate) use rebroadcast::abandon;
+pub use rebroadcast::abandon;
 use rebroadcast::has_unconfirmed;
-pub(crate) use startup::check_startup_wallets;
+pub use startup::check_startup_wallets;
 use tokio::sync::broadcast::{Receiver, Sender, channel};
 use tokio::sync::watch;
 
-use crate::wallet::{self, TxStore, Wallet, WalletError};
+use crate::{TxStore, Wallet, WalletError};
 
 /// The events of one sync.
 type Events = Vec<PaymentEvent>;
@@ -90,14 +92,15 @@ type Events = Vec<PaymentEvent>;
 const EVENT_CAPACITY: usize = 256;
 
 /// The causes for which a wallet's payments can change.
-pub(crate) struct NextChange {
+pub struct NextChange {
     /// The background sync pauses between its passes, so a client does not leave a new tip to it.
     tips: watch::Receiver<()>,
     others: watch::Receiver<()>,
 }
 
 impl NextChange {
-    pub(crate) async fn wait(mut self) {
+    /// Returns once a payment may have changed.
+    pub async fn wait(mut self) {
         tokio::select! {
             _ = self.tips.changed() => {}
             _ = self.others.changed() => {}
@@ -110,7 +113,7 @@ impl NextChange {
 /// The default wallet's file may be created later, and other processes may add addresses to wallet
 /// files. Both are detected on each use.
 #[derive(Clone)]
-pub(crate) struct WalletService {
+pub struct WalletService {
     inner: Arc<Inner>,
     max_tx_fee: Amount,
 }
@@ -133,9 +136,9 @@ struct Inner {
 
 impl WalletService {
     /// Creates the service for a data directory without reading any file.
-    pub(crate) fn new(data_dir: impl Into<PathBuf>) -> Self {
+    pub fn new(data_dir: impl Into<PathBuf>) -> Self {
         let data_dir = data_dir.into();
-        let default = wallet::wallet_file(&data_dir, "").expect("the empty wallet name is valid");
+        let default = crate::wallet_file(&data_dir, "").expect("the empty wallet name is valid");
         let default = LoadedWallet::new(String::new(), default);
         let (sender, first) = channel(EVENT_CAPACITY);
         Self {
@@ -147,32 +150,33 @@ impl WalletService {
                 events: Mutex::new((sender, Some(first))),
                 opening: Mutex::default(),
             }),
-            max_tx_fee: wallet::default_max_fee(),
+            max_tx_fee: crate::default_max_fee(),
         }
     }
 
     /// Sets the highest fee that a wallet transaction may pay (`--max-tx-fee`).
-    pub(crate) fn with_max_tx_fee(self, max_tx_fee: Amount) -> Self {
+    pub fn with_max_tx_fee(self, max_tx_fee: Amount) -> Self {
         Self { max_tx_fee, ..self }
     }
 
     /// The highest fee that a wallet transaction may pay.
-    pub(crate) const fn max_tx_fee(&self) -> Amount {
+    pub const fn max_tx_fee(&self) -> Amount {
         self.max_tx_fee
     }
 
-    pub(crate) fn data_dir(&self) -> &Path {
+    /// The data directory that holds the wallets.
+    pub fn data_dir(&self) -> &Path {
         &self.inner.data_dir
     }
 
     /// Returns the name that a client means by `typed`.
-    pub(crate) fn meant_name<'a>(&self, typed: &'a str) -> &'a str {
-        wallet::meant_name(&self.inner.data_dir, typed)
+    pub fn meant_name<'a>(&self, typed: &'a str) -> &'a str {
+        crate::meant_name(&self.inner.data_dir, typed)
     }
 
     /// Returns the first answer that `query` gets from a wallet with `address`. Wallets that fail or are
     /// busy with a rescan are skipped. Blocking.
-    pub(crate) fn find_in_stores<T>(
+    pub fn find_in_stores<T>(
         &self,
         context: &WalletContext,
         address: &PubkeyHash,
@@ -185,15 +189,15 @@ impl WalletService {
     }
 
     /// The directory of the named wallets.
-    pub(crate) fn dir(&self) -> PathBuf {
-        wallet::wallets_dir(&self.inner.data_dir)
+    pub fn dir(&self) -> PathBuf {
+        crate::wallets_dir(&self.inner.data_dir)
     }
 
     /// Returns the named wallet, or the only loaded wallet if no name is given.
     ///
     /// # Errors
     /// The wallet is not loaded, or several are loaded and no name is given.
-    pub(crate) fn select(&self, name: Option<&str>) -> Result<LoadedWallet, Error> {
+    pub fn select(&self, name: Option<&str>) -> Result<LoadedWallet, Error> {
         let loaded = self.loaded();
         if let Some(name) = name {
             return loaded.get(name).cloned().ok_or(Error::NotLoaded);
@@ -208,7 +212,7 @@ impl WalletService {
     }
 
     /// Like [`select`](Self::select), but also opens a wallet that is not loaded. Blocking.
-    pub(crate) fn with_any<T>(
+    pub fn with_any<T>(
         &self,
         name: Option<&str>,
         work: impl FnOnce(&LoadedWallet) -> T,
@@ -273,7 +277,7 @@ impl WalletService {
     }
 
     /// Submits the unconfirmed payments of all wallets on disk to the mempool. Blocking.
-    pub(crate) fn submit_unconfirmed(&self, context: &WalletContext) {
+    pub fn submit_unconfirmed(&self, context: &WalletContext) {
         self.open_senders(context);
         for wallet in self.open_wallets() {
             if wallet
@@ -293,11 +297,7 @@ impl WalletService {
     }
 
     /// Returns those of `addresses` that belong to an open wallet. Blocking.
-    pub(crate) fn owned(
-        &self,
-        coin_type: u32,
-        addresses: &HashSet<PubkeyHash>,
-    ) -> HashSet<PubkeyHash> {
+    pub fn owned(&self, coin_type: u32, addresses: &HashSet<PubkeyHash>) -> HashSet<PubkeyHash> {
         let mut owned = HashSet::new();
         for wallet in self.open_wallets().iter().filter(|_| !addresses.is_empty()) {
             // A wallet that cannot be opened owns nothing.
@@ -309,13 +309,13 @@ impl WalletService {
     }
 
     /// Subscribes to the events of all open wallets.
-    pub(crate) fn subscribe(&self) -> Receiver<Events> {
+    pub fn subscribe(&self) -> Receiver<Events> {
         let (sender, first) = &mut *lock(&self.inner.events);
         first.take().unwrap_or_else(|| sender.subscribe())
     }
 
     /// The names of the loaded wallets.
-    pub(crate) fn names(&self) -> Vec<String> {
+    pub fn names(&self) -> Vec<String> {
         let loaded = self.loaded();
         let existing = loaded.iter().filter(|(_, wallet)| wallet.exists());
         existing.map(|(name, _)| name.clone()).collect()
@@ -325,7 +325,7 @@ impl WalletService {
     ///
     /// # Errors
     /// The wallet directory cannot be listed.
-    pub(crate) fn names_on_disk(&self) -> io::Result<Vec<String>> {
+    pub fn names_on_disk(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         if self.path_of("").is_ok_and(|path| path.exists()) {
             names.push(String::new());
@@ -335,7 +335,7 @@ impl WalletService {
             other => other?,
         };
         for entry in entries {
-            names.extend(wallet::wallet_name(&entry?.path()));
+            names.extend(crate::wallet_name(&entry?.path()));
         }
         names.sort();
         Ok(names)
@@ -345,8 +345,8 @@ impl WalletService {
     ///
     /// # Errors
     /// The name is not a valid wallet name.
-    pub(crate) fn path_of(&self, name: &str) -> Result<PathBuf, Error> {
-        let path = wallet::wallet_file(&self.inner.data_dir, name);
+    pub fn path_of(&self, name: &str) -> Result<PathBuf, Error> {
+        let path = crate::wallet_file(&self.inner.data_dir, name);
         path.map_err(|error| Error::InvalidName(error.to_string()))
     }
 
@@ -354,7 +354,7 @@ impl WalletService {
     ///
     /// # Errors
     /// A wallet with this name is already loaded.
-    pub(crate) fn load(&self, name: &str, wallet: Wallet) -> Result<LoadedWallet, Error> {
+    pub fn load(&self, name: &str, wallet: Wallet) -> Result<LoadedWallet, Error> {
         let _opening = lock(&self.inner.opening);
         self.close_unlisted(name);
         let mut loaded = self.loaded();
@@ -371,7 +371,7 @@ impl WalletService {
     ///
     /// # Errors
     /// The file does not exist or cannot be opened, or the wallet is already loaded.
-    pub(crate) fn load_from_disk(&self, name: &str) -> Result<LoadedWallet, Error> {
+    pub fn load_from_disk(&self, name: &str) -> Result<LoadedWallet, Error> {
         let path = self.path_of(name)?;
         let open = || match Wallet::open(&path) {
             Err(WalletError::NotFound { path }) => Err(Error::FileNotFound(path)),
@@ -393,7 +393,7 @@ impl WalletService {
 
     /// Loads the wallets marked `load_on_startup` and checks that the default wallet can be opened.
     /// Failures are only logged, because the node works without wallets. Blocking.
-    pub(crate) fn load_startup_wallets(&self) {
+    pub fn load_startup_wallets(&self) {
         match self.select(Some("")).map(|it| it.with_keys(|_| ())) {
             Ok(Err(Error::Wallet(WalletError::NotFound { .. })) | Ok(())) | Err(_) => {}
             Ok(Err(error)) => log::warn!(%error, "cannot open the default wallet"),
@@ -411,7 +411,7 @@ impl WalletService {
 
     /// Syncs every open wallet, publishes its events, and rebroadcasts its pending transactions if
     /// requested. Returns `false` if a wallet failed, which is logged. Blocking.
-    pub(crate) fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
+    pub fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
         let (reader, tip) = (context.reader(), context.reader().tip());
         let tip = (tip.hash, tip.height);
         let before = lock(&self.inner.synced_at).replace(tip);
@@ -438,7 +438,7 @@ impl WalletService {
     ///
     /// # Errors
     /// The wallet cannot be selected, opened or synced.
-    pub(crate) fn follow<T>(
+    pub fn follow<T>(
         &self,
         context: &WalletContext,
         name: Option<&str>,
@@ -475,7 +475,7 @@ impl WalletService {
 
     /// Runs the timers as if `elapsed` had passed (`mockscheduler`): wallets whose unlock timeout
     /// ends are locked, and transactions are rebroadcast if that would be due. Blocking.
-    pub(crate) fn advance_timers(&self, context: &WalletContext, elapsed: Duration) {
+    pub fn advance_timers(&self, context: &WalletContext, elapsed: Duration) {
         let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
         for wallet in wallets {
             wallet.advance_unlock_timer(elapsed);
@@ -487,7 +487,7 @@ impl WalletService {
     ///
     /// # Errors
     /// The list cannot be updated.
-    pub(crate) fn load_on_startup(&self, name: &str, wanted: bool) -> Result<(), Error> {
+    pub fn load_on_startup(&self, name: &str, wanted: bool) -> Result<(), Error> {
         // The lock serializes the read-modify-write of the list.
         let _loaded = self.loaded();
         startup::set(&self.inner.data_dir, name, wanted).map_err(Error::StartupListUpdate)
@@ -497,7 +497,7 @@ impl WalletService {
     ///
     /// # Errors
     /// The wallet is neither loaded nor open without being listed.
-    pub(crate) fn unload(&self, name: &str) -> Result<(), Error> {
+    pub fn unload(&self, name: &str) -> Result<(), Error> {
         let _opening = lock(&self.inner.opening);
         let loaded = self.loaded().remove(name);
         let unlisted = lock(&self.inner.unlisted).get(name).cloned();

@@ -9,19 +9,21 @@ use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::fate::ErasedRewards;
 use super::index::Index;
-use crate::wallet::{ListedCoin, OwnedAddress, TxStore, Wallet};
+use crate::{ListedCoin, OwnedAddress, TxStore, Wallet};
 
 /// Exclusive access to a wallet and its synced transaction store.
-pub(crate) struct OpenWallet<'a> {
-    pub(crate) wallet: &'a mut Wallet,
-    pub(crate) tx_store: &'a mut TxStore,
+pub struct OpenWallet<'a> {
+    /// The keys and the files.
+    pub wallet: &'a mut Wallet,
+    /// The transactions and coins, at the chain's tip.
+    pub tx_store: &'a mut TxStore,
     pub(super) index: &'a mut Index,
     /// Whether a transaction has been broadcast. The call must then not fail, or it may be repeated.
     pub(super) has_sent: bool,
     /// Coins excluded from automatic selection (`lockunspent`).
-    pub(crate) locked_coins: &'a mut BTreeSet<OutPoint>,
+    pub locked_coins: &'a mut BTreeSet<OutPoint>,
     /// Unix time at which the wallet relocks; 0 if it is locked.
-    pub(crate) unlocked_until: u64,
+    pub unlocked_until: u64,
     /// The BIP44 coin type of the node's network.
     pub(super) coin_type: u32,
     pub(super) chain: ChainId,
@@ -30,7 +32,7 @@ pub(crate) struct OpenWallet<'a> {
 
 impl OpenWallet<'_> {
     /// Locks or unlocks coins, all or none. Unlocking with `points` of `None` clears every lock.
-    pub(crate) fn set_coin_locks(
+    pub fn set_coin_locks(
         &mut self,
         points: Option<Vec<OutPoint>>,
         unlock: bool,
@@ -82,20 +84,20 @@ impl OpenWallet<'_> {
     }
 
     /// Whether an address is one of the wallet's unlabelled change addresses.
-    pub(crate) fn is_change(&self, hash: &PubkeyHash) -> bool {
+    pub fn is_change(&self, hash: &PubkeyHash) -> bool {
         let owned = self.address(hash);
         owned.is_some_and(|owned| owned.is_change()) && self.wallet.label(hash).is_none()
     }
 
     /// The label that an address is listed with: empty for a receiving address that has none.
-    pub(crate) fn label(&self, hash: &PubkeyHash) -> Option<&str> {
+    pub fn label(&self, hash: &PubkeyHash) -> Option<&str> {
         let is_listed = self.address(hash).is_some_and(|owned| !owned.is_change());
         self.wallet.label(hash).or(is_listed.then_some(""))
     }
 
     /// Whether `listunspent` calls a coin safe (Bitcoin Core, `AvailableCoins`). Either version of a bumped
     /// transaction may confirm, so the outputs of both are unsafe until one does.
-    pub(crate) fn is_safe(&self, coin: &ListedCoin) -> bool {
+    pub fn is_safe(&self, coin: &ListedCoin) -> bool {
         let is_bumped = || {
             let sent = self
                 .wallet
@@ -107,7 +109,7 @@ impl OpenWallet<'_> {
 }
 
 /// Fetches a full wallet transaction from the transaction store or the chain.
-pub(crate) fn wallet_transaction(
+pub fn wallet_transaction(
     context: &WalletContext,
     open: &OpenWallet<'_>,
     txid: &Txid,

@@ -10,21 +10,25 @@ use super::fate::{self, SHALLOW_DEPTH};
 use super::idempotency::KeyedRequest;
 use super::open::OpenWallet;
 use super::spend::{self, SpendRequest, TxMetadata};
-use crate::wallet::PreparedTransaction;
+use crate::PreparedTransaction;
 
 /// What to pay, and what to record with the payment.
-pub(crate) struct Order {
-    pub(crate) request: SpendRequest,
+pub struct Order {
+    /// The recipients and the options of the transaction.
+    pub request: SpendRequest,
     /// The idempotency key, which must be [valid](super::idempotency::check_payment_id).
-    pub(crate) id: Option<String>,
-    pub(crate) comment: String,
+    pub id: Option<String>,
+    /// The user's note on the payment.
+    pub comment: String,
     /// The user's name for the recipient (`comment_to`).
-    pub(crate) to: String,
-    pub(crate) checks: Checks,
+    pub to: String,
+    /// Whose rules apply.
+    pub checks: Checks,
 }
 
 impl Order {
-    pub(crate) const fn new(request: SpendRequest, checks: Checks) -> Self {
+    /// Creates an order without an ID or comments.
+    pub const fn new(request: SpendRequest, checks: Checks) -> Self {
         Self {
             request,
             id: None,
@@ -37,7 +41,7 @@ impl Order {
 
 /// Whose rules apply to an order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Checks {
+pub enum Checks {
     /// Without an ID, an order that repeats a waiting payment fails. The receipt has its [`Risks`].
     Send,
     /// The clients of Bitcoin Core's methods expect each call to pay, and most cannot pass an ID.
@@ -45,29 +49,33 @@ pub(crate) enum Checks {
 }
 
 /// The payment of an order.
-pub(crate) struct Receipt {
-    pub(crate) txid: Txid,
-    pub(crate) fee: Amount,
-    pub(crate) change: Amount,
+pub struct Receipt {
+    /// The transaction that pays the order.
+    pub txid: Txid,
+    /// The fee that it pays.
+    pub fee: Amount,
+    /// The amount that returns to the wallet.
+    pub change: Amount,
     /// Whether the order's ID had this payment already.
-    pub(crate) is_repeated: bool,
-    pub(crate) risks: Risks,
+    pub is_repeated: bool,
+    /// Empty for a repeated order, and with [`Checks::BitcoinCore`].
+    pub risks: Risks,
 }
 
 /// What the sender of a new payment should know.
 #[derive(Default)]
-pub(crate) struct Risks {
+pub struct Risks {
     /// The equal payments that may arrive as well.
-    pub(crate) earlier: Vec<Txid>,
+    pub earlier: Vec<Txid>,
     /// The height of a recent block whose loss would erase the payment.
-    pub(crate) shallow_origin: Option<u32>,
+    pub shallow_origin: Option<u32>,
 }
 
 /// Pays an order, unless its ID has a payment. `lag` must be measured before the wallet is synced.
 ///
 /// # Errors
 /// [`Error::CatchingUp`] if the node lags, and what it lacks could decide about the order's ID.
-pub(crate) fn pay(
+pub fn pay(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
     order: &Order,

@@ -5,10 +5,10 @@ use quarry_core::primitives::{PubkeyHash, hash160};
 
 use super::error::Error;
 use super::open::OpenWallet;
-use crate::wallet::Psbt;
+use crate::Psbt;
 
 /// Adds the origins of the wallet's keys to its outputs and unfinalized inputs.
-pub(crate) fn add_key_origins(open: &OpenWallet<'_>, psbt: &mut Psbt) {
+pub fn add_key_origins(open: &OpenWallet<'_>, psbt: &mut Psbt) {
     for input in 0..psbt.transaction().inputs.len() {
         let owner = psbt.coin(input).map(|(_, hash)| hash);
         let key = owner.and_then(|hash| open.wallet.public_key(&hash));
@@ -26,7 +26,7 @@ pub(crate) fn add_key_origins(open: &OpenWallet<'_>, psbt: &mut Psbt) {
 }
 
 /// The private key for input `input`, which spends a coin of `hash`, if the wallet has it.
-pub(crate) fn signing_key(
+pub fn signing_key(
     open: &OpenWallet<'_>,
     psbt: &Psbt,
     input: usize,

@@ -2,9 +2,11 @@
 
 use std::collections::HashSet;
 
+use quarry_chain::events::{ChainEvent, Event, MempoolEvent, RemovalReason};
 use quarry_core::consensus::{RuleError, is_final};
 use quarry_core::primitives::{Transaction, Txid};
 use quarry_core::util::log;
+use quarry_mempool::RejectError;
 
 use super::abandoned::share_abandoned;
 use super::context::WalletContext;
@@ -12,9 +14,7 @@ use super::error::Error;
 use super::fate::cancelled_by;
 use super::history;
 use super::open::OpenWallet;
-use crate::events::{ChainEvent, Event, MempoolEvent, RemovalReason};
-use crate::mempool::RejectError;
-use crate::wallet::{TxStatus, TxStore, Wallet};
+use crate::{TxStatus, TxStore, Wallet};
 
 /// Whether the journal has a payment that the chain lacks. This needs no sync of the wallet.
 pub(super) fn has_unconfirmed(context: &WalletContext, wallet: &Wallet) -> bool {
@@ -124,7 +124,7 @@ pub(super) const fn is_premature(error: &RejectError) -> bool {
 }
 
 /// Abandons a transaction that is neither confirmed nor in the mempool, freeing its inputs.
-pub(crate) fn abandon(
+pub fn abandon(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
     txid: &Txid,

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quarry_core::primitives::{Amount, Txid};
+use quarry_mempool::EntryInfo;
 
 use super::context::WalletContext;
-use crate::mempool::EntryInfo;
-use crate::wallet::spend::ancestors::{self, Relative};
-use crate::wallet::{FeeRate, PaymentError, WalletCoin};
+use crate::spend::ancestors::{self, Relative};
+use crate::{FeeRate, PaymentError, WalletCoin};
 
 /// Maximum number of mempool transactions considered for the ancestors' fee, which takes quadratic
 /// time. The mempool accepts far fewer ancestors, and an omitted descendant only raises the fee.

@@ -3,6 +3,7 @@
 
 use std::ops::RangeInclusive;
 
+use quarry_chain::ChainReader;
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::progress::ProgressLog;
 
@@ -11,8 +12,7 @@ use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::history::NewRewards;
 use super::index::Index;
-use crate::chain::ChainReader;
-use crate::wallet::{TxStore, Wallet};
+use crate::{TxStore, Wallet};
 
 /// The blocks that involve a wallet's addresses.
 pub(super) struct RelevantBlocks {
@@ -107,19 +107,18 @@ pub(super) fn is_complete(
 
 #[cfg(test)]
 mod tests {
-    use quarry_core::primitives::BlockHash;
-    use serde_json::json;
+    use quarry_chain::testing::key_hash;
+    use quarry_core::primitives::{BlockHash, COIN};
 
     use super::*;
-    use crate::chain::testing::key_hash;
-    use crate::rpc::tests::Node;
+    use crate::service::testing::Node;
 
     /// If every reorg restarted the lookup, a large wallet would never load on an unstable network.
     ///
     /// Covers scenario S4.
     #[test]
     fn address_lookup_survives_reorgs() {
-        let node = Node::without_wallet();
+        let node = Node::new();
         let blocks = node.chain.extend(9);
         let view = node.chain.reader().view();
         let addresses = std::iter::once_with(|| {
@@ -130,7 +129,7 @@ mod tests {
             left.expect("known block");
             key_hash(1)
         });
-        let found = find_relevant(&node.context.wallet_context(), &view, addresses, 2..=9).unwrap();
+        let found = find_relevant(&node.context, &view, addresses, 2..=9).unwrap();
         let read = view
             .blocks_at(&found.heights)
             .map(|it| it.unwrap().2.hash());
@@ -141,15 +140,14 @@ mod tests {
     #[test]
     fn interrupted_load_resumes_and_saves_each_reward_once() {
         let node = Node::new();
-        let address = node.call("getnewaddress", json!([]));
-        node.call("unloadwallet", json!([""]));
-        node.call("generatetoaddress", json!([60, address]));
+        let address = node.new_address();
+        node.mine_to(address, 60);
         let (wallet, view) = (
             Wallet::open(node.dir.path().join("wallet.json")).unwrap(),
-            node.context.view(),
+            node.chain.reader().view(),
         );
         for _ in 0..2 {
-            let mut context = node.context.wallet_context();
+            let mut context = node.context.clone();
             context.stop = context.stop.child_token();
             let relevant = find_relevant(&context, &view, wallet.watched(1), 0..=60).unwrap();
             let calls = std::cell::Cell::new(0);
@@ -174,9 +172,8 @@ mod tests {
             let file = index.path().join("IDENTITY");
             let identity = std::fs::read(&file).unwrap();
             drop((store, index));
-            node.call("loadwallet", json!([""]));
-            assert_eq!(node.call("getbalance", json!([])), 3_000.0);
-            node.call("unloadwallet", json!([""]));
+            let balances = node.with_wallet(|open| open.tx_store.balances());
+            assert_eq!(balances.trusted.units(), 3_000 * COIN);
             assert_eq!(std::fs::read(&file).unwrap(), identity);
             assert_eq!(wallet.history_file().lines().unwrap().count(), 60);
         }
@@ -185,10 +182,10 @@ mod tests {
     /// Covers scenario S1.
     #[test]
     fn shutdown_interrupts_the_address_lookup() {
-        let node = Node::without_wallet();
+        let node = Node::new();
         let addresses = std::iter::repeat_n(PubkeyHash::ZERO, 2);
         let addresses = addresses.inspect(|_| node.context.stop.cancel());
-        let context = node.context.wallet_context();
+        let context = node.context.clone();
         assert!(find_relevant(&context, context.reader(), addresses, 0..=0).is_err());
     }
 }

@@ -1,10 +1,9 @@
 //! Reads the stored blocks outside the active chain, which hold the evidence of some losses.
 
 use itertools::Itertools;
+use quarry_chain::ChainReader;
+use quarry_chain::storage::{BodyState, StorageError};
 use quarry_core::primitives::{Block, BlockHash, OutPoint, Txid};
-
-use crate::chain::ChainReader;
-use crate::storage::{BodyState, StorageError};
 
 /// How many transactions outside the active chain are searched for the ancestors of a receipt. With
 /// more, the first query after a reorg or a load takes longer. With fewer, more losses stay unproven.

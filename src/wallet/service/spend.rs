@@ -7,6 +7,7 @@ use itertools::Itertools;
 use quarry_core::keys::sign_input_randomized;
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
 use quarry_core::util::input::trim;
+use quarry_core::util::limits::small_in_unit_tests;
 use quarry_core::util::log;
 
 use super::active_chain::SETTLED_DEPTH;
@@ -19,18 +20,19 @@ use super::journal::record_outgoing;
 use super::open::OpenWallet;
 use super::rebroadcast::is_premature;
 use super::relatives::{ancestor_fee, conflicts};
-pub(crate) use super::spend_request::SpendRequest;
-use crate::mempool::{Policy, RejectError, TxSource};
-use crate::wallet::spend::coin_selection::{INPUT_BYTES, tx_bytes};
-use crate::wallet::spend::tx_builder;
-use crate::wallet::{
-    self, FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError,
+pub use super::spend_request::SpendRequest;
+use quarry_mempool::{Policy, RejectError, TxSource};
+
+use crate::spend::coin_selection::{INPUT_BYTES, tx_bytes};
+use crate::spend::tx_builder;
+use crate::{
+    FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError,
     PreparedTransaction, SignedTransaction, TxStatus, WalletCoin, WalletError,
 };
 
 /// Metadata recorded with an outgoing transaction.
 #[derive(Debug, Default)]
-pub(crate) struct TxMetadata {
+pub struct TxMetadata {
     /// The user's comment.
     pub(crate) comment: String,
     /// The user's name for the recipient (`comment_to`).
@@ -46,13 +48,16 @@ pub(crate) struct TxMetadata {
 const MAX_EXCLUDED_PARENTS: u32 = 100;
 /// The part of a block that its header and a coinbase need, in bytes.
 const BLOCK_OVERHEAD: u64 = 300;
+
 /// Maximum number of change addresses that spending reveals. This many fill half of the maximum
 /// wallet file size; a full file could not be written, and the wallet could never spend again.
 /// Lower in tests so that they reach it.
-pub(crate) const MAX_CHANGE_ADDRESSES: u32 = if cfg!(test) { 200 } else { 200_000 };
+pub fn max_change_addresses() -> u32 {
+    small_in_unit_tests(200_000, 200)
+}
 
 /// Converts a listed coin to a coin selection candidate.
-pub(crate) const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
+pub const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
     WalletCoin {
         outpoint: coin.outpoint,
         coin: coin.coin,
@@ -65,7 +70,7 @@ pub(crate) const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
 ///
 /// # Errors
 /// They are too many for a transaction with `outputs` outputs. The excess is only counted.
-pub(crate) fn coins_to_sweep(
+pub fn coins_to_sweep(
     open: &OpenWallet<'_>,
     found: impl Iterator<Item = ListedCoin>,
     outputs: usize,
@@ -90,7 +95,7 @@ pub(super) fn is_spendable(open: &OpenWallet<'_>, coin: &ListedCoin, include_uns
 ///
 /// # Errors
 /// An outpoint does not exist, or is spent in a block.
-pub(crate) fn preselected_coins(
+pub fn preselected_coins(
     context: &WalletContext,
     open: &OpenWallet<'_>,
     points: &[OutPoint],
@@ -117,10 +122,7 @@ pub(super) const fn preselected(outpoint: OutPoint, coin: Coin) -> WalletCoin {
 }
 
 /// Looks up outpoints in the UTXO set and the mempool, ignoring spends by mempool transactions.
-pub(crate) fn coins_at(
-    context: &WalletContext,
-    points: &[OutPoint],
-) -> Result<Vec<Option<Coin>>, Error> {
+pub fn coins_at(context: &WalletContext, points: &[OutPoint]) -> Result<Vec<Option<Coin>>, Error> {
     let chain = db_read(context.reader().coins(points))?;
     let unconfirmed = |point: &OutPoint| {
         let tx = context.mempool.get_blocking(point.txid)?;
@@ -139,7 +141,7 @@ pub(crate) fn coins_at(
 }
 
 /// Like [`coins_at`], but returns a map of the coins that were found.
-pub(crate) fn previous_coins(
+pub fn previous_coins(
     context: &WalletContext,
     points: &[OutPoint],
 ) -> Result<HashMap<OutPoint, Coin>, Error> {
@@ -152,7 +154,7 @@ pub(crate) fn previous_coins(
 
 /// Selects the safest coins that suffice, and builds the unsigned transaction. A change address is
 /// revealed only if there is change.
-pub(crate) fn prepare(
+pub fn prepare(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
     request: SpendRequest,
@@ -292,9 +294,9 @@ fn prepare_package(
 ///
 /// Rejected and unsent transactions leave unused change addresses behind. Once [`GAP_LIMIT`]
 /// consecutive ones are unused, the oldest of them is reused, because other BIP44 wallets
-/// would not scan further. From [`MAX_CHANGE_ADDRESSES`] on, the newest address is
+/// would not scan further. From [`max_change_addresses`] on, the newest address is
 /// reused.
-pub(crate) fn change_address(
+pub fn change_address(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
 ) -> Result<PubkeyHash, Error> {
@@ -306,7 +308,7 @@ pub(crate) fn change_address(
         .take_while(move |it| !is_paid(it));
     let oldest = (1..).zip(unpaid).last();
     let oldest = oldest.and_then(|(count, hash)| (count >= GAP_LIMIT).then_some(hash));
-    let is_full = open.wallet.address_ranges(coin_type).change >= MAX_CHANGE_ADDRESSES;
+    let is_full = open.wallet.address_ranges(coin_type).change >= max_change_addresses();
     let last = open
         .wallet
         .newest_change(coin_type)
@@ -412,13 +414,13 @@ fn with_stuck_transaction(context: &WalletContext, open: &OpenWallet<'_>, error:
 }
 
 /// Signs a transaction without recording or broadcasting it.
-pub(crate) fn sign(
+pub fn sign(
     context: &WalletContext,
     open: &OpenWallet<'_>,
     prepared: PreparedTransaction,
 ) -> Result<SignedTransaction, Error> {
     let key_for = |hash: &PubkeyHash| open.wallet.secret_key_for(hash);
-    Ok(wallet::sign_prepared(context.spec(), prepared, key_for)?)
+    Ok(crate::sign_prepared(context.spec(), prepared, key_for)?)
 }
 
 /// Like [`sign`], but with a txid that no other copy of the wallet can produce. Otherwise two equal
@@ -449,7 +451,7 @@ fn sign_uniquely(
 /// Signs a transaction, records it and submits it to the mempool. Recording comes first, so that
 /// after a crash the wallet knows every transaction that peers may have. A transaction whose lock
 /// time has not passed stays in the wallet, which broadcasts it later.
-pub(crate) fn send(
+pub fn send(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
     prepared: PreparedTransaction,
@@ -508,7 +510,7 @@ pub(crate) fn send(
 }
 
 /// Fails if the wallet is locked or has no private keys.
-pub(crate) fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), Error> {
+pub fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), Error> {
     if !open.wallet.has_private_keys() {
         return Err(Error::PrivateKeysDisabled);
     }

@@ -6,48 +6,50 @@ use quarry_core::primitives::{Amount, PubkeyHash};
 
 use super::context::WalletContext;
 use super::relatives::ancestor_fee;
-use crate::wallet::spend::coin_selection::tx_bytes;
-use crate::wallet::spend::tx_builder;
-use crate::wallet::{FeeRate, MAX_TX_BYTES, PaymentError, PaymentTag, WalletCoin};
+use crate::spend::coin_selection::tx_bytes;
+use crate::spend::tx_builder;
+use crate::{FeeRate, MAX_TX_BYTES, PaymentError, PaymentTag, WalletCoin};
 
 /// The recipients and options of a transaction to build.
 #[derive(Debug, Clone)]
-pub(crate) struct SpendRequest {
-    pub(crate) recipients: Vec<(PubkeyHash, Amount)>,
+pub struct SpendRequest {
+    /// Each address to pay, with its amount.
+    pub recipients: Vec<(PubkeyHash, Amount)>,
     /// Indexes of the recipients whose amounts the fee is subtracted from.
-    pub(crate) fee_payers: Vec<usize>,
-    pub(crate) fee_rate: FeeRate,
+    pub fee_payers: Vec<usize>,
+    /// The fee rate that the transaction must reach.
+    pub fee_rate: FeeRate,
     /// If set, only this address's coins are spent, and it receives the change.
-    pub(crate) from: Option<PubkeyHash>,
+    pub from: Option<PubkeyHash>,
     /// Preselected inputs, which are always spent.
-    pub(crate) fixed: Vec<WalletCoin>,
+    pub fixed: Vec<WalletCoin>,
     /// Whether coin selection may add inputs to the preselected ones.
-    pub(crate) add_inputs: bool,
+    pub add_inputs: bool,
     /// The change destination; `None` reveals a new change address.
-    pub(crate) change: Option<PubkeyHash>,
+    pub change: Option<PubkeyHash>,
     /// Index of the change output.
-    pub(crate) change_position: Option<usize>,
+    pub change_position: Option<usize>,
     /// Confirmation counts eligible for coin selection.
-    pub(crate) confirmations: RangeInclusive<u32>,
+    pub confirmations: RangeInclusive<u32>,
     /// Whether unconfirmed outputs of other wallets' transactions may be spent.
-    pub(crate) include_unsafe: bool,
+    pub include_unsafe: bool,
     /// The transaction's `nLockTime`; `None` discourages fee sniping, where that is safe.
-    pub(crate) lock_time: Option<u32>,
+    pub lock_time: Option<u32>,
     /// The tag of the payment's ID, which takes the place of the lock time.
-    pub(crate) tag: Option<PaymentTag>,
+    pub tag: Option<PaymentTag>,
     /// Minimum absolute fee, regardless of the fee rate.
-    pub(crate) least_fee: Amount,
+    pub least_fee: Amount,
     /// Maximum absolute fee.
-    pub(crate) max_fee: Amount,
+    pub max_fee: Amount,
     /// Whether the transaction signals BIP125 replaceability.
-    pub(crate) replaceable: bool,
+    pub replaceable: bool,
     /// Maximum transaction size.
-    pub(crate) max_bytes: u64,
+    pub max_bytes: u64,
 }
 
 impl SpendRequest {
     /// A request with default options that may spend any of the wallet's coins.
-    pub(crate) fn new(recipients: Vec<(PubkeyHash, Amount)>, fee_rate: FeeRate) -> Self {
+    pub fn new(recipients: Vec<(PubkeyHash, Amount)>, fee_rate: FeeRate) -> Self {
         Self {
             recipients,
             fee_payers: Vec::new(),
@@ -85,7 +87,7 @@ impl SpendRequest {
 
     /// A request that spends all of `coins` without change. Recipients with an amount receive it,
     /// and the others share the rest equally.
-    pub(crate) fn sweep(
+    pub fn sweep(
         context: &WalletContext,
         coins: Vec<WalletCoin>,
         recipients: &[(PubkeyHash, Option<Amount>)],

@@ -21,7 +21,7 @@ impl WalletService {
     ///
     /// # Errors
     /// The list is unreadable or corrupt.
-    pub(crate) fn check_startup_list(&self) -> Result<(), Error> {
+    pub fn check_startup_list(&self) -> Result<(), Error> {
         names(&self.inner.data_dir)
             .map(drop)
             .map_err(Error::StartupListUnreadable)
@@ -52,7 +52,7 @@ pub(crate) fn names(data_dir: &Path) -> io::Result<Vec<String>> {
 ///
 /// # Errors
 /// The path of the list and the reason it cannot be read.
-pub(crate) fn check_startup_wallets(data_dir: &Path) -> Result<(), (PathBuf, io::Error)> {
+pub fn check_startup_wallets(data_dir: &Path) -> Result<(), (PathBuf, io::Error)> {
     let checked = names(data_dir).map(drop);
     checked.map_err(|error| (list_path(data_dir), error))
 }

@@ -11,7 +11,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quarry_chain::ChainReader;
+use quarry_chain::events::{
+    ChainEvent, Event, EventReader, Lagged, MempoolEvent, Published, RemovalReason,
+};
 use quarry_core::primitives::{Transaction, Txid};
+use quarry_core::util::limits::small_in_tests;
 use quarry_core::util::log;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::sleep;
@@ -27,11 +32,7 @@ use super::index::Index;
 use super::journal::is_settled;
 use super::rebroadcast::Rebroadcaster;
 use super::{WalletService, history, rescan};
-use crate::chain::ChainReader;
-use crate::events::{
-    ChainEvent, Event, EventReader, Lagged, MempoolEvent, Published, RemovalReason,
-};
-use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
+use crate::{TxStore, Wallet, coinbase_confirmations};
 
 /// Maximum passes of one sync. Another one follows if the wallet has gained addresses, or has
 /// submitted transactions to the mempool.
@@ -43,7 +44,7 @@ const TIP_EVENT_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// Delay before saving or syncing is tried again after a failure, such as a full disk.
 fn retry_delay() -> Duration {
-    crate::limit(Duration::from_secs(10), Duration::from_millis(200))
+    small_in_tests(Duration::from_secs(10), Duration::from_millis(200))
 }
 
 /// A wallet's transaction store and the state needed to keep it in sync.
@@ -445,7 +446,7 @@ impl WalletService {
     ///
     /// # Errors
     /// A sync pass panicked.
-    pub(crate) async fn run_sync(
+    pub async fn run_sync(
         &self,
         context: WalletContext,
         cancel: CancellationToken,
@@ -504,15 +505,15 @@ pub(super) const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use quarry_core::primitives::{Amount, COIN};
 
     use super::*;
-    use crate::rpc::tests::Node;
+    use crate::service::testing::Node;
 
     /// Opens the node's wallet and runs a full rescan.
     fn freshly_rescanned(node: &Node) -> (Wallet, SyncState) {
         let mut wallet = Wallet::open(node.dir.path().join("wallet.json")).expect("file exists");
-        let made = SyncState::load(&node.context.wallet_context(), &mut wallet);
+        let made = SyncState::load(&node.context, &mut wallet);
         (wallet, made.expect("database read"))
     }
 
@@ -523,13 +524,12 @@ mod tests {
     #[test]
     fn mempool_spend_of_a_coin_confirmed_during_rescan_is_detected() {
         let node = Node::new();
-        let address = node.call("getnewaddress", json!([]));
+        let address = node.new_address();
         let (mut wallet, mut sync_state) = freshly_rescanned(&node);
-        node.call("generatetoaddress", json!([101, address]));
-        let txid = node.call("sendtoaddress", json!([address, 1]));
-        let txid: Txid = txid.as_str().expect("string").parse().expect("txid");
-        sync_state.load_mempool(&node.context.wallet_context(), &wallet);
-        let state = sync_state.process_events(&node.context.wallet_context(), &mut wallet);
+        node.mine_to(address, 101);
+        let txid = node.pay(address, Amount::from_units(COIN).unwrap());
+        sync_state.load_mempool(&node.context, &wallet);
+        let state = sync_state.process_events(&node.context, &mut wallet);
         assert_eq!(state.expect("database read"), Progress::UpToDate);
         let known = sync_state
             .tx_store
@@ -546,8 +546,8 @@ mod tests {
         let (mut wallet, mut sync_state) = freshly_rescanned(&node);
         sync_state.tx_store.set_tip(blocks[0].hash(), 1);
         node.chain.extend(1);
-        node.call("invalidateblock", json!([blocks[1].hash().to_string()]));
-        let state = sync_state.process_events(&node.context.wallet_context(), &mut wallet);
+        node.invalidate(&blocks[1]);
+        let state = sync_state.process_events(&node.context, &mut wallet);
         assert_eq!(state.expect("database read"), Progress::UpToDate);
         assert_eq!(sync_state.tx_store.tip(), (blocks[0].hash(), 1));
     }
@@ -558,12 +558,11 @@ mod tests {
     #[test]
     fn sync_reaches_a_tip_whose_events_it_has_not_got() {
         let node = Node::new();
-        let address = node.call("getnewaddress", json!([]));
-        node.call("unloadwallet", json!([""]));
-        let blocks = node.call("generatetoaddress", json!([3, address]));
+        let address = node.new_address();
+        let blocks = node.mine_to(address, 3);
         let (mut wallet, mut state) = freshly_rescanned(&node);
-        node.call("invalidateblock", json!([blocks[1]]));
-        let context = node.context.wallet_context();
+        node.invalidate(&blocks[1]);
+        let context = node.context.clone();
         state.events = context.chain.subscribe();
         let mut state = Some(state);
         let synced = SyncState::sync_to_tip(&mut state, &context, &mut wallet).unwrap();
@@ -594,16 +593,15 @@ mod tests {
     #[test]
     fn start_does_not_repeat_the_replay_of_earlier_starts() {
         let node = Node::new();
-        let address = node.call("getnewaddress", json!([]));
-        node.call("unloadwallet", json!([""]));
+        let address = node.new_address();
         let start = || {
             let (mut wallet, mut state) = freshly_rescanned(&node);
             let replayed = state.tx_store.rows_in_memory();
-            state.save(&node.context.wallet_context(), &mut wallet);
+            state.save(&node.context, &mut wallet);
             replayed
         };
         for blocks in [40, 3, 3] {
-            node.call("generatetoaddress", json!([blocks, address]));
+            node.mine_to(address, blocks);
             // The first start writes history, which the second one may have to read.
             assert_eq!([start(), start(), start()][2], 0);
         }
@@ -612,10 +610,9 @@ mod tests {
     #[test]
     fn deep_reorg_leaves_nothing_in_memory_or_for_the_next_start() {
         let node = Node::new();
-        let address = node.call("getnewaddress", json!([]));
-        node.call("unloadwallet", json!([""]));
-        let blocks = node.call("generatetoaddress", json!([40, address]));
-        let context = node.context.wallet_context();
+        let address = node.new_address();
+        let blocks = node.mine_to(address, 40);
+        let context = node.context.clone();
         let start = || {
             let (mut wallet, mut state) = freshly_rescanned(&node);
             let rows = state.tx_store.rows_in_memory();
@@ -625,7 +622,7 @@ mod tests {
             rows
         };
         start();
-        node.call("invalidateblock", json!([blocks[0]]));
+        node.invalidate(&blocks[0]);
         let rows = start();
         assert!(rows < 2 * 40, "{rows}");
         assert_eq!(start(), 0);

@@ -9,7 +9,7 @@ use super::error::Error;
 use super::fate::id_of;
 use super::open::{OpenWallet, wallet_transaction};
 use super::spend_request::SpendRequest;
-use crate::wallet::{Payee, PaymentTag, TagMatch, TxStatus, WalletTx};
+use crate::{Payee, PaymentTag, TagMatch, TxStatus, WalletTx};
 
 /// A transaction that has the tag of an ID.
 pub(super) enum Tagged {

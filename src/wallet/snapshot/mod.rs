@@ -26,15 +26,15 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quarry_chain::ChainReader;
+use quarry_chain::storage::{self, StorageError};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::{Readers, create_private_dir, create_private_dir_all, write_atomic};
 use quarry_core::primitives::{BlockHash, unix_now};
 use quarry_core::util::log;
 use serde::{Deserialize, Serialize};
 
-use crate::chain::ChainReader;
-use crate::storage::{self, StorageError};
-use crate::wallet::WalletError;
+use crate::WalletError;
 
 const MANIFEST: &str = "snapshot.json";
 const DATABASE: &str = "db";
@@ -172,7 +172,7 @@ pub struct Lock {
 
 impl Snapshots {
     /// Refers to the snapshots in a network's directory.
-    pub(crate) fn of(network: &Path) -> Self {
+    pub fn of(network: &Path) -> Self {
         Self {
             network: network.to_owned(),
             dir: network.join("snapshots"),
@@ -296,7 +296,7 @@ impl Snapshots {
     }
 
     /// Returns true if a restore has been committed and not finished.
-    pub(crate) fn is_restoring(&self) -> bool {
+    pub fn is_restoring(&self) -> bool {
         self.dir.join(RESTORING).exists()
     }
 
@@ -326,7 +326,7 @@ impl Snapshots {
     }
 
     /// Checks that a snapshot can be restored, and commits to that. The chain may still be open.
-    pub(crate) fn begin_restore(
+    pub fn begin_restore(
         &self,
         _: &Lock,
         name: &str,
@@ -345,7 +345,7 @@ impl Snapshots {
     }
 
     /// Fails if a committed restore lacks its snapshot, or a part of it. Changes nothing.
-    pub(crate) fn check_pending(&self, spec: &ChainSpec) -> Result<()> {
+    pub fn check_pending(&self, spec: &ChainSpec) -> Result<()> {
         if let Some((name, _)) = self.pending()? {
             self.verify(&name, spec)?;
         }
@@ -357,7 +357,7 @@ impl Snapshots {
     /// # Errors
     /// [`StorageError::InUse`] while the chain is open, even in this process. After any error, the
     /// restore is still pending.
-    pub(crate) fn finish_restore(&self, _: &Lock, spec: &ChainSpec) -> Result<()> {
+    pub fn finish_restore(&self, _: &Lock, spec: &ChainSpec) -> Result<()> {
         let Some((name, forgets_ids)) = self.pending()? else {
             return Ok(());
         };

@@ -9,7 +9,7 @@ use quarry_core::util::format::count;
 use quarry_core::util::log;
 
 use super::{Result, at, files};
-use crate::wallet::{Wallet, WalletError, wallet_file, wallet_name, wallets_dir};
+use crate::{Wallet, WalletError, wallet_file, wallet_name, wallets_dir};
 
 /// Lists the wallet files in a data directory or a snapshot, relative to it.
 fn wallet_files(dir: &Path) -> Result<Vec<PathBuf>> {

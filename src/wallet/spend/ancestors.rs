@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quarry_core::primitives::{Amount, Txid};
 
 use super::coin_selection::FeeRate;
-use crate::wallet::error::PaymentError;
+use crate::error::PaymentError;
 
 /// A mempool transaction.
 #[derive(Debug, Clone)]

@@ -1,5 +1,5 @@
 //! Spending: coin selection, transaction building and signing.
 
 pub(crate) mod ancestors;
-pub(crate) mod coin_selection;
-pub(crate) mod tx_builder;
+pub mod coin_selection;
+pub mod tx_builder;

@@ -16,16 +16,16 @@ use quarry_core::primitives::{
 use super::coin_selection::{
     FeeRate, INPUT_BYTES, MAX_TX_BYTES, Selection, Target, WalletCoin, select_coins, tx_bytes,
 };
-use crate::wallet::error::{PaymentError, WalletError};
+use crate::error::{PaymentError, WalletError};
 
 /// The highest fee in satoshis that a transaction may pay unless configured otherwise: 0.1 coin
 /// (Bitcoin Core, `DEFAULT_TRANSACTION_MAXFEE`).
 pub(crate) const ABSURD_FEE: u64 = COIN / 10;
 
 /// The highest `nSequence` that enables `nLockTime`.
-pub(crate) const SEQUENCE_LOCKED: u32 = SEQUENCE_FINAL - 1;
+pub const SEQUENCE_LOCKED: u32 = SEQUENCE_FINAL - 1;
 /// The highest `nSequence` that signals replaceability (BIP125).
-pub(crate) const SEQUENCE_REPLACEABLE: u32 = SEQUENCE_FINAL - 2;
+pub const SEQUENCE_REPLACEABLE: u32 = SEQUENCE_FINAL - 2;
 
 /// A tip older than this gives no lock time (Bitcoin Core, `MAX_ANTI_FEE_SNIPING_TIP_AGE`): the
 /// node is probably behind, and its height would identify its transactions.
@@ -97,7 +97,8 @@ impl Payment {
     }
 }
 
-pub(crate) fn default_max_fee() -> Amount {
+/// The highest fee that a wallet pays without `--max-tx-fee`.
+pub fn default_max_fee() -> Amount {
     Amount::from_units(ABSURD_FEE).expect("0.1 coin is a valid amount")
 }
 
@@ -125,7 +126,7 @@ pub struct PreparedTransaction {
     /// The change amount, if there is a change output.
     pub change: Option<Amount>,
     /// The index of the change output.
-    pub(crate) change_position: Option<usize>,
+    pub change_position: Option<usize>,
 }
 
 impl PreparedTransaction {

@@ -7,7 +7,7 @@ use quarry_core::primitives::{
     Txid, UncheckedAmount,
 };
 
-use crate::wallet::{BalanceContext, BalanceOverflowError, Balances, coinbase_confirmations};
+use crate::{BalanceContext, BalanceOverflowError, Balances, coinbase_confirmations};
 
 const MATURITY_100: BalanceContext = BalanceContext {
     tip_height: 200,

@@ -6,7 +6,7 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::SecretKey;
 
 use super::*;
-use crate::wallet::{
+use crate::{
     AddressRanges, Branch, Descriptor, GAP_LIMIT, Import, LOOKAHEAD, MAX_IMPORT_RANGE, WalletError,
 };
 

@@ -5,7 +5,7 @@ use std::fs;
 use quarry_core::keys::Address;
 
 use super::*;
-use crate::wallet::{Branch, GAP_LIMIT, LOOKAHEAD, PhraseError, WalletError};
+use crate::{Branch, GAP_LIMIT, LOOKAHEAD, PhraseError, WalletError};
 
 #[test]
 fn a_reopened_wallet_is_the_same_wallet() {
@@ -276,7 +276,7 @@ fn discovery_bridges_gaps_below_the_limit() {
             Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
         restored.ensure_account(COIN_TYPE).expect("writable");
         let count = restored
-            .discover(COIN_TYPE, crate::wallet::LOOKAHEAD, |hash| {
+            .discover(COIN_TYPE, crate::LOOKAHEAD, |hash| {
                 used.contains(hash) || *hash == change
             })
             .expect("discover");
@@ -284,9 +284,7 @@ fn discovery_bridges_gaps_below_the_limit() {
         assert_eq!(restored.owns(&used[1]), found, "{unused} unused in between");
         assert_eq!(count, if found { addresses.len() + 1 } else { 2 });
         let again = restored
-            .discover(COIN_TYPE, crate::wallet::LOOKAHEAD, |hash| {
-                used.contains(hash)
-            })
+            .discover(COIN_TYPE, crate::LOOKAHEAD, |hash| used.contains(hash))
             .expect("discover");
         assert_eq!(restored.owns(&used[1]), found || again > 0);
     }

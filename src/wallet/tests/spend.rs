@@ -8,9 +8,9 @@ use quarry_core::primitives::{
 };
 
 use super::*;
-use crate::wallet::spend::tx_builder::sweep_amounts;
-use crate::wallet::testing::DUST_LIMIT;
-use crate::wallet::{
+use crate::spend::tx_builder::sweep_amounts;
+use crate::testing::DUST_LIMIT;
+use crate::{
     FeeRate, Payment, PaymentError, SignedTransaction, WalletCoin, WalletError, prepare,
     sign_prepared,
 };

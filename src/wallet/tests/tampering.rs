@@ -7,8 +7,8 @@ use std::path::Path;
 use quarry_core::primitives::PubkeyHash;
 
 use super::*;
-use crate::wallet::persist::format::WalletFile;
-use crate::wallet::{Branch, WalletError};
+use crate::persist::format::WalletFile;
+use crate::{Branch, WalletError};
 
 fn kinds() -> [(TempDir, Wallet); 2] {
     let mut kinds = [plain(), encrypted()];

@@ -183,7 +183,7 @@ mod tests {
     use quarry_core::primitives::PubkeyHash;
 
     use super::*;
-    use crate::wallet::testing::transaction;
+    use crate::testing::transaction;
 
     const OURS: PubkeyHash = PubkeyHash::from_bytes([1; 20]);
 

@@ -3,13 +3,13 @@
 
 use std::collections::HashSet;
 
+use quarry_chain::storage::{AnyTable, DerivedBatch, Order, StorageError, Table, TableDb};
 use quarry_core::primitives::{BlockHash, Decode, PubkeyHash, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
 use super::confirmed::Counters;
 use super::entry::SeenOrder;
 use super::{Total, TxStore};
-use crate::storage::{AnyTable, DerivedBatch, Order, StorageError, Table, TableDb};
 
 /// Identifies the part of the wallet's history that a checkpoint includes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

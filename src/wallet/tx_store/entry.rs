@@ -30,7 +30,7 @@ pub(super) struct Entry {
 /// A reward or a receipt that a transaction descends from, and that is neither confirmed nor in the
 /// mempool. A reorg may have removed it, or the node may not have downloaded its block yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct MissingAncestor {
+pub struct MissingAncestor {
     pub(crate) is_reward: bool,
     /// Unix time when the wallet first saw it.
     pub(crate) seen: u64,

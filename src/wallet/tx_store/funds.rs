@@ -9,26 +9,26 @@ use super::{TxStatus, TxStore};
 
 /// A balance and its parts. The five amounts after `confirmed` add up to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Funds {
-    pub(crate) confirmed: Amount,
-    pub(crate) spendable: Amount,
-    pub(crate) immature: Amount,
+pub struct Funds {
+    pub confirmed: Amount,
+    pub spendable: Amount,
+    pub immature: Amount,
     /// Spent by mempool transactions.
-    pub(crate) being_spent: Amount,
+    pub being_spent: Amount,
     /// Spent by the inactive transactions `reserved_by`.
-    pub(crate) reserved: Amount,
-    pub(crate) locked: Amount,
+    pub reserved: Amount,
+    pub locked: Amount,
     /// The unspent outputs of mempool transactions.
-    pub(crate) pending: Amount,
+    pub pending: Amount,
     /// What coin selection may spend: `spendable`, and the wallet's own unconfirmed change.
-    pub(crate) available: Amount,
-    pub(crate) reserved_by: BTreeSet<Txid>,
+    pub available: Amount,
+    pub reserved_by: BTreeSet<Txid>,
 }
 
 impl TxStore {
     /// Returns the funds of `address`, or of the whole wallet. The cost does not depend on the number
     /// of spendable coins.
-    pub(crate) fn funds(&self, address: Option<PubkeyHash>, locks: &BTreeSet<OutPoint>) -> Funds {
+    pub fn funds(&self, address: Option<PubkeyHash>, locks: &BTreeSet<OutPoint>) -> Funds {
         let counts = |coin: &Coin| address.is_none_or(|hash| hash == coin.pubkey_hash);
         let (mut being_spent, mut reserved, mut reserved_by) = (0, 0, BTreeSet::new());
         for point in self.reserved.keys() {

@@ -4,13 +4,13 @@
 
 use std::collections::HashMap;
 
+use quarry_chain::storage::{AnyTable, Order, Table};
 use quarry_core::primitives::{Decode, Encode, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
 use super::Total;
 use super::entry::{Entry, SeenOrder};
 use super::transaction::{TxStatus, WalletTx, credits};
-use crate::storage::{AnyTable, Order, Table};
 
 /// How many rewards are read ahead, and from how many seconds. The latter bounds the search among
 /// deleted rows.

@@ -37,18 +37,17 @@ use entry::Entry;
 pub(crate) use entry::MissingAncestor;
 use itertools::Itertools;
 use quarry_core::primitives::{Block, BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
-pub(crate) use queries::ListedCoin;
-#[cfg(test)]
+pub use queries::ListedCoin;
 pub(crate) use queries::WalletBalances;
 pub(crate) use records::{BlockConflict, TxRecord};
-pub(crate) use totals::{Detail, Received, Total};
-pub(crate) use transaction::{Payee, TxStatus, WalletTx};
+pub use totals::{Detail, Received, Total};
+pub use transaction::{Payee, TxStatus, WalletTx};
 use transaction::{UNCONFIRMED, credits, inputs};
 use unconfirmed::Unconfirmed;
 
 /// A view of the wallet's transactions, UTXOs and balances at one chain tip.
 #[derive(Debug, Clone)]
-pub(crate) struct TxStore {
+pub struct TxStore {
     maturity: u32,
     tip: (BlockHash, u32),
     confirmed: Confirmed,
@@ -88,7 +87,7 @@ impl TxStore {
 
     /// Returns the hash and height of the last block processed.
     #[must_use]
-    pub(crate) const fn tip(&self) -> (BlockHash, u32) {
+    pub const fn tip(&self) -> (BlockHash, u32) {
         self.tip
     }
 

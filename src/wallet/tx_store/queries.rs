@@ -6,16 +6,16 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use itertools::Itertools;
+use quarry_chain::storage::Order;
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
 
 use super::transaction::{UNCONFIRMED, inputs};
 use super::{Payee, TxStatus, TxStore, WalletTx};
-use crate::storage::Order;
-use crate::wallet::balance::{AddressCoins, BalanceContext, OutPoints};
+use crate::balance::{AddressCoins, BalanceContext, OutPoints};
 
 /// The wallet's balances, in the categories of Bitcoin Core's `getbalances`. No coin counts twice.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct WalletBalances {
+pub struct WalletBalances {
     /// Spendable now: confirmed, mature coins and the wallet's own unconfirmed change.
     pub trusted: Amount,
     /// Unconfirmed outputs of transactions that depend on other parties' inputs.
@@ -26,7 +26,7 @@ pub(crate) struct WalletBalances {
 
 /// An unspent wallet output, as reported by `listunspent`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ListedCoin {
+pub struct ListedCoin {
     /// The output's txid and index.
     pub outpoint: OutPoint,
     /// The output. If it is unconfirmed, its height is that of the next block.
@@ -36,7 +36,7 @@ pub(crate) struct ListedCoin {
     /// Whether the output is confirmed or is the wallet's own unconfirmed change.
     pub(crate) is_trusted: bool,
     /// Whether this is a coinbase output that has not matured.
-    pub(crate) is_immature: bool,
+    pub is_immature: bool,
 }
 
 /// Saturation is unreachable: consensus rejects blocks that would exceed the maximum supply.
@@ -48,7 +48,7 @@ impl TxStore {
     /// Returns the balances. The cost depends on the number of immature and unconfirmed outputs,
     /// not on the size of the wallet.
     #[must_use]
-    pub(crate) fn balances(&self) -> WalletBalances {
+    pub fn balances(&self) -> WalletBalances {
         let immature = self.immature_units(0);
         let (mut own, mut pending) = (0_u64, 0_u64);
         for coin in self.mempool_coins() {
@@ -69,7 +69,7 @@ impl TxStore {
     /// Returns the value of the spendable coins with at least `confirmations` (1 or more)
     /// confirmations. The cost depends on the number of coins with fewer.
     #[must_use]
-    pub(crate) fn spendable(&self, confirmations: u32) -> Amount {
+    pub fn spendable(&self, confirmations: u32) -> Amount {
         let above = self.height_below(confirmations);
         let young = self.confirmed.coins_at(above..=u32::MAX);
         let young = self.unreserved_value(young);
@@ -98,8 +98,8 @@ impl TxStore {
     }
 
     /// Returns all unspent wallet outputs: confirmed ones, oldest first, then those in the mempool.
-    #[cfg(test)]
-    pub(crate) fn unspent(&self) -> impl Iterator<Item = ListedCoin> {
+    #[doc(hidden)]
+    pub fn unspent(&self) -> impl Iterator<Item = ListedCoin> {
         self.listed_all(self.confirmed.coins_at(0..=u32::MAX))
             .chain(self.mempool_coins())
     }
@@ -110,7 +110,7 @@ impl TxStore {
     /// The lookup is indexed, so its cost depends on the number of outputs at those addresses or in
     /// those blocks. Confirmed outputs come first, sorted by address (if given), then in chain
     /// order.
-    pub(crate) fn unspent_with<'b>(
+    pub fn unspent_with<'b>(
         &'b self,
         confirmations: RangeInclusive<u32>,
         addresses: Option<&'b HashSet<PubkeyHash>>,
@@ -173,7 +173,7 @@ impl TxStore {
 
     /// Returns the number of confirmed transactions of an address and its confirmed coins, or
     /// `None` if it has no transaction. The cost does not depend on their number.
-    pub(crate) fn address_coins(
+    pub fn address_coins(
         &self,
         owner: PubkeyHash,
         involved: &OutPoints,
@@ -207,7 +207,7 @@ impl TxStore {
 
     /// Returns the wallet output at `point`, if it is unspent and unreserved.
     #[must_use]
-    pub(crate) fn coin(&self, point: &OutPoint) -> Option<ListedCoin> {
+    pub fn coin(&self, point: &OutPoint) -> Option<ListedCoin> {
         if self.reserved.contains_key(point) {
             return None;
         }
@@ -223,7 +223,7 @@ impl TxStore {
 
     /// Returns a wallet output, whatever the status of its transaction and whether spent or not.
     #[must_use]
-    pub(crate) fn output(&self, point: &OutPoint) -> Option<Coin> {
+    pub fn output(&self, point: &OutPoint) -> Option<Coin> {
         let Some(entry) = self.unconfirmed.find(&point.txid) else {
             return self.confirmed.output(point);
         };
@@ -300,7 +300,7 @@ impl TxStore {
 
     /// Returns whether a transaction is in the mempool and only this wallet could double-spend it.
     #[must_use]
-    pub(crate) fn trusts(&self, tx: &WalletTx) -> bool {
+    pub fn trusts(&self, tx: &WalletTx) -> bool {
         tx.place == TxStatus::Mempool && self.is_trusted(tx, &mut HashMap::new())
     }
 
@@ -358,7 +358,7 @@ impl TxStore {
 
     /// Returns the confirmations for a transaction status; negative if a block conflicts with it.
     #[must_use]
-    pub(crate) fn confirmations(&self, place: TxStatus) -> i64 {
+    pub fn confirmations(&self, place: TxStatus) -> i64 {
         match place {
             TxStatus::Block { height, .. } => i64::from(self.confirmations_at(height)),
             TxStatus::Conflicted {
@@ -373,14 +373,14 @@ impl TxStore {
 
     /// Returns whether a coinbase output created at `height` has too few confirmations to be spent.
     #[must_use]
-    pub(crate) fn is_immature(&self, height: u32) -> bool {
+    pub fn is_immature(&self, height: u32) -> bool {
         self.confirmations_at(height) < self.maturity
     }
 
     /// Returns a wallet transaction. Unlike [`status`](Self::status), this takes time linear in its
     /// inputs and outputs.
     #[must_use]
-    pub(crate) fn transaction(&self, txid: &Txid) -> Option<Cow<'_, WalletTx>> {
+    pub fn transaction(&self, txid: &Txid) -> Option<Cow<'_, WalletTx>> {
         match self.unconfirmed.find(txid) {
             Some(Cow::Borrowed(entry)) => Some(Cow::Borrowed(&entry.view)),
             Some(Cow::Owned(entry)) => Some(Cow::Owned(entry.view)),
@@ -389,7 +389,7 @@ impl TxStore {
     }
 
     /// Returns the content of a wallet transaction that is not confirmed.
-    pub(crate) fn unconfirmed_tx(&self, txid: &Txid) -> Option<Arc<Transaction>> {
+    pub fn unconfirmed_tx(&self, txid: &Txid) -> Option<Arc<Transaction>> {
         self.unconfirmed.find(txid).map(|it| Arc::clone(&it.tx))
     }
 
@@ -459,27 +459,27 @@ impl TxStore {
 
     /// Returns the number of wallet transactions.
     #[must_use]
-    pub(crate) fn transaction_count(&self) -> usize {
+    pub fn transaction_count(&self) -> usize {
         self.confirmed.len() + self.unconfirmed.len()
     }
 
     /// Returns all transactions: confirmed ones in chain order, then the rest in the order first
     /// seen.
-    #[cfg(test)]
-    pub(crate) fn history(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+    #[doc(hidden)]
+    pub fn history(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         self.history_since(0)
     }
 
     /// Returns all transactions in display order: mempool transactions first, then confirmed ones,
     /// newest first. Inactive, abandoned and conflicted transactions are merged among the confirmed
     /// ones by time.
-    pub(crate) fn newest_first(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+    pub fn newest_first(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         let unconfirmed = self.unconfirmed.views(Order::Descending);
         self.in_display_order(unconfirmed, self.confirmed.since(0, Order::Descending))
     }
 
     /// Like [`newest_first`](Self::newest_first), without reading the rewards.
-    pub(crate) fn newest_payments(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+    pub fn newest_payments(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         let unconfirmed = self
             .unconfirmed
             .iter()
@@ -513,7 +513,7 @@ impl TxStore {
     }
 
     /// Returns the transactions confirmed from `height` on, oldest first, and then the unconfirmed ones.
-    pub(crate) fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+    pub fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         let confirmed = self
             .confirmed
             .since(height, Order::Ascending)
@@ -529,7 +529,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::wallet::testing::transaction;
+    use crate::testing::transaction;
 
     const EXTERNAL: OutPoint = OutPoint {
         txid: Txid::from_bytes([7; 32]),

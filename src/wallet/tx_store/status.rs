@@ -76,7 +76,7 @@ impl TxStore {
     }
 
     /// Returns whether the wallet has given a transaction up, whatever becomes of its ancestors.
-    pub(crate) fn is_abandoned(&self, txid: &Txid) -> bool {
+    pub fn is_abandoned(&self, txid: &Txid) -> bool {
         self.unconfirmed.get(txid).is_some_and(|it| it.abandoned)
     }
 
@@ -119,7 +119,7 @@ impl TxStore {
     }
 
     /// Returns the other wallet transactions that spend one of a transaction's inputs.
-    pub(crate) fn wallet_conflicts(&self, tx: &WalletTx) -> BTreeSet<Txid> {
+    pub fn wallet_conflicts(&self, tx: &WalletTx) -> BTreeSet<Txid> {
         let mut found = BTreeSet::new();
         if let Some(entry) = self.unconfirmed.get(&tx.txid) {
             found.extend(self.confirmed_rivals(entry));
@@ -149,7 +149,7 @@ impl TxStore {
     }
 
     /// Returns the mempool transactions that conflict with a transaction or with its ancestors.
-    pub(crate) fn mempool_conflicts(&self, txid: &Txid) -> BTreeSet<Txid> {
+    pub fn mempool_conflicts(&self, txid: &Txid) -> BTreeSet<Txid> {
         let (mut found, mut visited) = (BTreeSet::new(), HashSet::new());
         let mut stack = Vec::from_iter(self.unconfirmed.get(txid));
         while let Some(entry) = stack.pop() {
@@ -229,7 +229,7 @@ impl TxStore {
     /// `txid`, its descendants, and earlier spends of the same inputs, which would otherwise keep
     /// those reserved. Only transactions that are inactive or conflicted in the mempool qualify.
     #[must_use]
-    pub(crate) fn abandon_set(&self, txid: &Txid) -> Vec<Txid> {
+    pub fn abandon_set(&self, txid: &Txid) -> Vec<Txid> {
         let (mut found, mut visited) = (Vec::new(), HashSet::new());
         let mut stack = vec![*txid];
         while let Some(txid) = stack.pop() {

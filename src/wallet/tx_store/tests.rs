@@ -8,7 +8,7 @@ use quarry_core::primitives::{
 };
 
 use super::{TxStatus, TxStore};
-use crate::wallet::testing::transaction;
+use crate::testing::transaction;
 
 thread_local! {
     /// Counts the passes over the inputs of a transaction.

@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use quarry_chain::storage::Order;
 use quarry_core::primitives::{Amount, PubkeyHash, Txid};
 use serde::{Deserialize, Serialize};
 
 use super::queries::amount;
 use super::{Payee, TxStore, WalletTx};
-use crate::storage::Order;
 
 /// A number of rewards or outputs, and their value in satoshis.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Total {
-    pub(crate) count: usize,
+pub struct Total {
+    /// The number of rewards or outputs.
+    pub count: usize,
     /// Coins can be received again and again, so this can exceed the money supply.
     pub(super) units: u128,
 }
@@ -25,31 +26,37 @@ impl Total {
         self.units = self.units.saturating_add_signed(units * i128::from(sign));
     }
 
-    pub(crate) fn amount(&self) -> Amount {
+    /// Their value.
+    pub fn amount(&self) -> Amount {
         amount(self.units.try_into().unwrap_or(u64::MAX))
     }
 }
 
 /// What one address has received.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Received {
-    pub(crate) units: u128,
+pub struct Received {
+    /// The sum in satoshis.
+    pub units: u128,
     /// Confirmations of the most recent transaction.
-    pub(crate) confirmations: i64,
-    pub(crate) txids: BTreeSet<Txid>,
+    pub confirmations: i64,
+    /// The transactions that have paid the address.
+    pub txids: BTreeSet<Txid>,
 }
 
 /// The last field of [`Received`] that a caller needs. Each takes more reads than the one before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Detail {
+pub enum Detail {
+    /// Only the sum.
     Units,
+    /// The confirmations too.
     Confirmations,
+    /// The transactions too.
     Txids,
 }
 
 impl TxStore {
     /// Returns the rewards that the active chain has, and those that it lacks.
-    pub(crate) const fn reward_totals(&self) -> [Total; 2] {
+    pub const fn reward_totals(&self) -> [Total; 2] {
         [
             self.confirmed.counters.rewards,
             self.unconfirmed.rewards.total,
@@ -58,7 +65,7 @@ impl TxStore {
 
     /// Returns what each of `addresses` has received in confirmed and mempool transactions with at
     /// least `min_confirmations`.
-    pub(crate) fn received(
+    pub fn received(
         &self,
         addresses: &HashSet<PubkeyHash>,
         min_confirmations: i64,

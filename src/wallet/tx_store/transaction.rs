@@ -5,14 +5,14 @@ use quarry_core::primitives::{
     Amount, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
 };
 
-use crate::wallet::payment_tag::PaymentTag;
+use crate::payment_tag::PaymentTag;
 
 /// Placeholder height of unconfirmed outputs.
 pub(super) const UNCONFIRMED: u32 = u32::MAX;
 
 /// The state of a wallet transaction. Only confirmed and mempool transactions add to a balance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum TxStatus {
+pub enum TxStatus {
     /// Confirmed in the active chain.
     Block {
         /// The block's hash.
@@ -41,7 +41,7 @@ pub(crate) enum TxStatus {
 
 impl TxStatus {
     /// Returns the hash and height of the block that conflicts with the transaction.
-    pub(crate) const fn conflicting_block(&self) -> Option<(BlockHash, u32)> {
+    pub const fn conflicting_block(&self) -> Option<(BlockHash, u32)> {
         match self {
             Self::Conflicted { with } => *with,
             Self::Block { .. } | Self::Mempool | Self::Sent | Self::Abandoned => None,
@@ -70,7 +70,7 @@ impl TxStatus {
 
 /// An output of a wallet transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Payee {
+pub struct Payee {
     /// The output index.
     pub vout: u32,
     /// The recipient's public key hash.
@@ -91,7 +91,7 @@ impl Payee {
 
 /// A transaction that pays the wallet or spends its outputs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct WalletTx {
+pub struct WalletTx {
     /// The transaction ID.
     pub txid: Txid,
     /// The confirmation status.
@@ -107,7 +107,7 @@ pub(crate) struct WalletTx {
     /// number of `debits` if the wallet has no record of a parent.
     pub(super) own_inputs: usize,
     /// The outputs that pay the wallet.
-    pub(crate) credits: Box<[Payee]>,
+    pub credits: Box<[Payee]>,
     /// The wallet outputs that the transaction spends.
     pub(crate) debits: Box<[(OutPoint, Coin)]>,
     /// The outputs that pay others; empty unless the transaction [is outgoing](Self::is_outgoing).
@@ -202,7 +202,7 @@ impl WalletTx {
 
     /// Returns whether the wallet sent the transaction or funds at least one of its inputs.
     #[must_use]
-    pub(crate) fn is_outgoing(&self) -> bool {
+    pub fn is_outgoing(&self) -> bool {
         self.is_own || !self.debits.is_empty()
     }
 
@@ -217,7 +217,7 @@ impl WalletTx {
     /// Returns the net effect on the wallet's balance, in satoshis: credits minus debits. If the
     /// debits are not all known, returns minus the amount paid to others, which excludes the fee.
     #[must_use]
-    pub(crate) fn balance_change(&self) -> i128 {
+    pub fn balance_change(&self) -> i128 {
         let sum = |outputs: &[Payee]| -> u64 { outputs.iter().map(|it| it.value.units()).sum() };
         if self.own_inputs > self.debits.len() || (self.is_own && self.debits.is_empty()) {
             return -i128::from(sum(&self.payees));

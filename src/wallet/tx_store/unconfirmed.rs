@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use itertools::{Either, Itertools};
+use quarry_chain::storage::{AnyTable, Order, Table};
 use quarry_core::primitives::{Encode, OutPoint, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,6 @@ use super::entry::{Entry, SeenOrder};
 use super::missing_rewards::MissingRewards;
 use super::records::BlockConflict;
 use super::transaction::{TxStatus, WalletTx, inputs};
-use crate::storage::{AnyTable, Order, Table};
 
 /// The facts of an [`Entry`], from which a store resumes.
 #[derive(Debug, Clone, Serialize, Deserialize)]

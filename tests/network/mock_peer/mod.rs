@@ -17,8 +17,8 @@ use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::core::muxing::StreamMuxer;
 use libp2p::identity::Keypair;
 use libp2p::{PeerId, yamux};
-use quarry_node::chain::ChainReader;
-use quarry_node::wire::{Protocol, Request, Response, Status};
+use quarry_chain::ChainReader;
+use quarry_network::wire::{Protocol, Request, Response, Status};
 use test_support::node::LIMIT;
 use tokio::sync::{mpsc, oneshot, watch};
 

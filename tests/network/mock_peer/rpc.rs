@@ -4,7 +4,7 @@ use std::io;
 
 use futures::{AsyncRead, AsyncReadExt};
 use prost::Message as _;
-use quarry_node::wire::BlockGossip;
+use quarry_network::wire::BlockGossip;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Rpc {

@@ -1,10 +1,8 @@
 //! The implementation under test: Quarry's chain engine, in a temporary data directory.
 
+use quarry_chain::{Audit, ChainHandle, ChainOptions, ChainReader, ChainWriter, SubmitError, open};
 use quarry_core::consensus::{ChainSpec, RuleError};
 use quarry_core::primitives::{Block, BlockHeader, Decode};
-use quarry_node::chain::{
-    Audit, ChainHandle, ChainOptions, ChainReader, ChainWriter, SubmitError, open,
-};
 use tempfile::TempDir;
 
 /// Quarry's result for a submitted block or header.

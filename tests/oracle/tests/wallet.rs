@@ -7,7 +7,7 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{
     Amount, COIN, ChainId, Coin, Encode, OutPoint, PubkeyHash, Script, Txid,
 };
-use quarry_node::wallet::{Branch, FeeRate, Payment, Wallet, WalletCoin, prepare, sign_prepared};
+use quarry_wallet::{Branch, FeeRate, Payment, Wallet, WalletCoin, prepare, sign_prepared};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 

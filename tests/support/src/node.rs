@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use quarry_chain::{ChainHandle, ChainOptions, ChainWriter, system_clock};
 use quarry_core::consensus::{BLOCK_VERSION, ChainSpec, required_bits};
 use quarry_core::primitives::{
     Block, BlockHash, BlockHeader, MerkleRoot, OutPoint, Transaction, TxOut,
 };
-use quarry_node::chain::{self, ChainHandle, ChainOptions, ChainWriter, system_clock};
-use quarry_node::mempool::{self, MempoolHandle, MempoolTask, Policy};
-use quarry_node::network::{self, Config, NetworkError, NetworkHandle};
+use quarry_mempool::{MempoolHandle, MempoolTask, Policy};
+use quarry_network::{Config, NetworkError, NetworkHandle};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -73,9 +73,10 @@ impl Node {
             sync_writes: false,
             ..ChainOptions::default()
         };
-        let (chain, writer) = chain::open(&path, spec.clone(), options).expect("the chain opens");
+        let (chain, writer) =
+            quarry_chain::open(&path, spec.clone(), options).expect("the chain opens");
         let (mempool, mempool_task) =
-            mempool::spawn(chain.clone(), Policy::default(), system_clock())
+            quarry_mempool::spawn(chain.clone(), Policy::default(), system_clock())
                 .expect("the mempool starts");
         let listen = format!("127.0.0.1:{}", datadir.port);
         let listen = vec![listen.parse().expect("an address")];
@@ -85,12 +86,12 @@ impl Node {
         config.ask_addresses = false;
         change(&mut config);
         for address in &config.listen {
-            network::check_free(*address, config.quic).expect("the port is free");
+            quarry_network::check_free(*address, config.quic).expect("the port is free");
         }
         let places = config.listen.len() * (1 + usize::from(config.quic));
         let cancel = CancellationToken::new();
         let (network, task) =
-            network::start(config, chain.clone(), mempool.clone(), cancel.clone())
+            quarry_network::start(config, chain.clone(), mempool.clone(), cancel.clone())
                 .expect("the network starts");
         until("the node listens", || {
             network.listen_addresses().len() == places

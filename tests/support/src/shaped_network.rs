@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Encode, OutPoint};
-use quarry_node::rpc::Client;
+use quarry_rpc::Client;
 use serde_json::{Value, json};
 
 use crate::block::{key, signed, to_us};

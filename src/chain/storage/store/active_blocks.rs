@@ -10,7 +10,7 @@ use crate::storage::error::StorageError;
 use crate::storage::keys::{self, column};
 
 /// A serialized block.
-pub(crate) struct StoredBlock {
+pub struct StoredBlock {
     pub hash: BlockHash,
     pub body: Vec<u8>,
     /// Its signature hints, which are empty if it has none or if they cannot be read.

@@ -15,6 +15,7 @@ use std::ops::Range;
 
 use itertools::Itertools;
 use quarry_core::primitives::BlockHash;
+use quarry_core::util::limits::small_in_unit_tests;
 use quarry_core::util::log;
 use quarry_core::util::progress::ProgressLog;
 use rocksdb::IteratorMode;
@@ -29,7 +30,9 @@ use crate::storage::records::{
 };
 
 /// Headers per write batch of the upgrade from schema 3.
-const UPGRADE_BATCH: usize = if cfg!(test) { 7 } else { 10_000 };
+fn upgrade_batch() -> usize {
+    small_in_unit_tests(10_000, 7)
+}
 
 impl Store {
     /// Reads the number of archived blocks, which is also the lowest height that is not archived.
@@ -160,7 +163,7 @@ impl Store {
     fn list_all_headers(&self) -> Result<(), StorageError> {
         let total = self.coin_stats()?.map_or(0, |stats| stats.height);
         let (mut progress, mut done) = (ProgressLog::start(), 0);
-        for headers in &self.headers().chunks(UPGRADE_BATCH) {
+        for headers in &self.headers().chunks(upgrade_batch()) {
             let mut batch = self.batch();
             for header in headers {
                 let (hash, record) = header?;

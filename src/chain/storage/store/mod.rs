@@ -22,9 +22,8 @@ use quarry_core::util::log;
 use quarry_core::util::sync::lock;
 pub(crate) use repair::{Difference, Scan};
 use rocksdb::{
-    BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
-    FlushOptions, IterateBounds, IteratorMode, PrefixRange, ReadOptions, WriteBatch, WriteOptions,
-    properties,
+    BottommostLevelCompaction, ColumnFamily, CompactOptions, DB, FlushOptions, IterateBounds,
+    IteratorMode, PrefixRange, ReadOptions, WriteBatch, WriteOptions, properties,
 };
 
 use super::batch::Batch;
@@ -32,7 +31,7 @@ use super::checksum;
 use super::codec;
 use super::error::StorageError;
 use super::keys::{self, column, meta};
-use super::options::{WriteBuffers, column_options, database_options, shared_cache};
+use super::options::{WriteBuffers, column_descriptors, database_options, shared_cache};
 use super::records::{HeaderRecord, TransactionRecord, decode_header, decode_stats};
 
 /// Version of the database schema described in the [`storage`](crate::storage) documentation.
@@ -56,7 +55,7 @@ pub enum Durability {
 }
 
 /// Deletes the database in `path`. Fails with [`StorageError::InUse`] if any process has it open.
-pub(crate) fn destroy(path: &Path) -> Result<(), StorageError> {
+pub fn destroy(path: &Path) -> Result<(), StorageError> {
     DB::destroy(&database_options(), path).map_err(|error| StorageError::from_open(error, path))
 }
 
@@ -92,8 +91,7 @@ impl Store {
         std::fs::create_dir_all(path).map_err(|source| StorageError::io(path, &source))?;
         let mut options = database_options();
         let write_buffers = Some(WriteBuffers::install(&mut options));
-        let columns =
-            column::ALL.map(|name| ColumnFamilyDescriptor::new(name, column_options(name)));
+        let columns = column_descriptors();
         let db = DB::open_cf_descriptors(&options, path, columns)
             .map_err(|error| StorageError::from_open(error, path))?;
         let store = Self {

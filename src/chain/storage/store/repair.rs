@@ -43,7 +43,7 @@ pub struct Scan {
     /// mismatches if the scan verifies checksums.
     pub unreadable: u64,
     /// The message of the first failure.
-    pub(crate) first_error: Option<String>,
+    pub first_error: Option<String>,
 }
 
 /// An entry that differs between two databases of the same chain.
@@ -67,8 +67,7 @@ impl Store {
         let mut options = database_options();
         options.create_if_missing(false);
         options.create_missing_column_families(false);
-        let columns =
-            column::ALL.map(|name| ColumnFamilyDescriptor::new(name, column_options(name)));
+        let columns = column_descriptors();
         let db = DB::open_cf_descriptors_read_only(&options, path, columns, false)?;
         Ok(Self::from_db(db, path))
     }
@@ -83,8 +82,7 @@ impl Store {
     pub(crate) fn open_repaired(path: &Path) -> Result<Self, StorageError> {
         let options = database_options();
         let open = || {
-            let columns =
-                column::ALL.map(|name| ColumnFamilyDescriptor::new(name, column_options(name)));
+            let columns = column_descriptors();
             DB::open_cf_descriptors(&options, path, columns)
         };
         // If the MANIFEST is intact and only `CURRENT` is lost, restoring that file loses no data.

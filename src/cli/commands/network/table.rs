@@ -5,7 +5,7 @@ use itertools::Itertools;
 use quarry_core::util::format;
 use quarry_core::util::input::escape_controls;
 use quarry_lab::directory::{ClassName, Endpoint};
-use quarry_node::network::Condition;
+use quarry_network::Condition;
 use quarry_sim::model::condition;
 use quarry_sim::model::names::format_groups;
 use quarry_sim::model::status::{ClassStatus, NodeStatus, Status};

@@ -21,7 +21,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::os::signals::stop_signals;
-use quarry_node::rpc::Client;
+use quarry_rpc::Client;
 use serde_json::json;
 
 use self::container::{Claim, Container, FIRST_NODE};

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_node::rpc::Client;
+use quarry_rpc::Client;
 use serde_json::json;
 
 use super::volume::Volume;

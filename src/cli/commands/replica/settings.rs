@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_node::node::{NodeSettings, check_start};
+use quarry_node::{NodeSettings, check_start};
 
 use super::container::FIRST_NODE;
 use super::volume::Volume;

@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::{Readers, create_private_dir_all, sync_dir, write_atomic};
 use quarry_core::primitives::{PubkeyHash, unix_now};
-use quarry_node::miner::mine_genesis;
-use quarry_node::rpc::RpcUser;
+use quarry_miner::mine_genesis;
+use quarry_rpc::RpcUser;
 
 const OWN_SPEC: &str = "own.toml";
 const DEFAULT_SPEC: &str = "network.toml";

@@ -1,7 +1,7 @@
 //! The test accounts of `up --fund`: their wallet, and their part of the startup summary.
 
-use quarry_node::node::NodeView;
-use quarry_node::wallet::{Branch, KdfParams, LOOKAHEAD, TEST_PHRASE, Wallet, test_keys};
+use quarry_node::NodeView;
+use quarry_wallet::{Branch, KdfParams, LOOKAHEAD, TEST_PHRASE, Wallet, test_keys};
 use serde::Serialize;
 use serde_json::Value;
 

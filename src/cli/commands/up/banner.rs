@@ -3,9 +3,9 @@
 use std::path::{self, PathBuf};
 
 use quarry_core::primitives::Amount;
-use quarry_node::miner::GuestMining;
-use quarry_node::network::Invitation;
-use quarry_node::node::{Config, Endpoints};
+use quarry_miner::GuestMining;
+use quarry_network::Invitation;
+use quarry_node::{Config, Endpoints};
 use serde::Serialize;
 
 use super::accounts::Accounts;

@@ -7,8 +7,8 @@ use crossterm::style::Stylize;
 use itertools::Itertools;
 use quarry_core::primitives::Amount;
 use quarry_core::util::format::{count, tail};
-use quarry_node::node::{Activity, ActivityWatch, Reorg};
-use quarry_node::rpc::results::{Direction, PaymentState};
+use quarry_node::{Activity, ActivityWatch, Reorg};
+use quarry_rpc::results::{Direction, PaymentState};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -192,7 +192,7 @@ fn coins(amounts: &[Amount]) -> String {
 #[cfg(test)]
 mod tests {
     use quarry_core::primitives::Txid;
-    use quarry_node::node::PaymentEvent;
+    use quarry_node::PaymentEvent;
 
     use super::*;
 

@@ -10,11 +10,11 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::{Readers, write_atomic};
 use quarry_core::os::interfaces::is_in_docker_network;
 use quarry_core::os::pod::is_pod;
-use quarry_node::network::{
+use quarry_network::{
     Condition, FetchError, Installation, Invitation, check_network_key, fetch_spec,
     fetch_spec_on_lan,
 };
-use quarry_node::node::{DataDir, NetworkDir, NodeSettings, shell_word};
+use quarry_node::{DataDir, NetworkDir, NodeSettings, shell_word};
 
 use crate::cli::commands::default_network;
 use crate::cli::context::{Context, quarry_command};

@@ -20,8 +20,8 @@ use accounts::Accounts;
 use banner::Summary;
 pub(super) use join::join;
 pub(super) use plan::{Plan, check_flags};
-use quarry_node::node::{
-    self, Config, Ephemeral, Handover, MiningRequest, NodeSettings, RunningNode, StartError,
+use quarry_node::{
+    Config, Ephemeral, Handover, MiningRequest, NodeSettings, RunningNode, StartError,
 };
 use serde_json::json;
 use tokio::task::{block_in_place, spawn_blocking};
@@ -191,7 +191,7 @@ async fn start_and_run(
     // The node starts again after each restore of a snapshot.
     let mut handover = None;
     loop {
-        let start = node::start(&config, handover, stop.child_token());
+        let start = quarry_node::start(&config, handover, stop.child_token());
         let node = match start.await {
             Ok(node) => node,
             Err(StartError::Stopped) => return Ok(()),

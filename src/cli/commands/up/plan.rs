@@ -1,15 +1,15 @@
 //! What `up` makes of its settings before it starts a node.
 //!
 //! `doctor` calls [`check_flags`] and [`Plan::new`] too, so they must change nothing and never wait
-//! for input. A new refusal belongs in one of them, or in [`node::check_start`].
+//! for input. A new refusal belongs in one of them, or in [`quarry_node::check_start`].
 
 use std::io::{self, IsTerminal};
 
 use quarry_core::primitives::PubkeyHash;
-use quarry_node::miner::GuestMining;
-use quarry_node::network::Installation;
-use quarry_node::node::{self, Config, NodeSettings, StratumSettings};
-use quarry_node::rpc::RpcUser;
+use quarry_miner::GuestMining;
+use quarry_network::Installation;
+use quarry_node::{Config, NodeSettings, StratumSettings};
+use quarry_rpc::RpcUser;
 
 use super::join;
 use crate::cli::context::Context;
@@ -21,7 +21,7 @@ use crate::cli::wallet_access::{self, Payout};
 pub(in crate::cli::commands) fn check_flags(context: &Context, is_ephemeral: bool) -> CliResult {
     check_regtest_flags(context, is_ephemeral)?;
     match &context.settings.log_level {
-        Some(level) => node::check_log_level(level).or_bad("--log-level"),
+        Some(level) => quarry_node::check_log_level(level).or_bad("--log-level"),
         None => Ok(()),
     }
 }
@@ -99,7 +99,7 @@ impl Plan {
         };
         // A start that the node will refuse must not write to the wallet.
         if !matches!(payout, Payout::Known(_)) {
-            node::check_start(&config).or_fail()?;
+            quarry_node::check_start(&config).or_fail()?;
         }
         let is_new_wallet = matches!(payout, Payout::NewWallet);
         config.mine_to = Some(payout.address(context)?);

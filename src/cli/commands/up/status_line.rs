@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use itertools::Itertools;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
-use quarry_node::miner::StratumInfo;
-use quarry_node::network::Condition;
-use quarry_node::node::{NodeStatus, NodeView};
+use quarry_miner::StratumInfo;
+use quarry_network::Condition;
+use quarry_node::{NodeStatus, NodeView};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 

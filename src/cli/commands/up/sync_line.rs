@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quarry_core::util::format;
-use quarry_node::network::SyncProgress;
+use quarry_network::SyncProgress;
 
 /// The time over which the speed of a sync is measured.
 const SPEED_TIME: Duration = Duration::from_secs(60);
@@ -50,7 +50,7 @@ impl SyncLine {
 
 #[cfg(test)]
 mod tests {
-    use quarry_node::network::SyncStage;
+    use quarry_network::SyncStage;
 
     use super::*;
 

@@ -5,9 +5,9 @@ use quarry_core::primitives::{TxOut, UncheckedAmount};
 
 use super::lookup::{Found, Spend};
 use super::{LISTED, rest};
-use crate::explorer::format::readable;
-use crate::explorer::pages::layout::{address_link, tx_link, value};
-use crate::explorer::site::Site;
+use crate::format::readable;
+use crate::pages::layout::{address_link, tx_link, value};
+use crate::site::Site;
 
 /// Distance between the rows of inputs and outputs, in pixels. `style.css` has the same.
 const ROW_PITCH: usize = 66;

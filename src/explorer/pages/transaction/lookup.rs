@@ -5,16 +5,16 @@ use std::collections::HashSet;
 use std::iter;
 use std::sync::Arc;
 
+use quarry_chain::HeaderInfo;
+use quarry_chain::storage::StorageError;
 use quarry_core::primitives::{BlockHash, OutPoint, Transaction, TxOut, Txid};
+use quarry_mempool::RemovalReason;
 
 use super::LISTED;
-use crate::chain::HeaderInfo;
-use crate::explorer::index::{Branch, output_of};
-use crate::explorer::regtest;
-use crate::explorer::site::Site;
-use crate::explorer::spent::{BlockWithUndo, fee, spent_outputs};
-use crate::mempool::RemovalReason;
-use crate::storage::StorageError;
+use crate::index::{Branch, output_of};
+use crate::regtest;
+use crate::site::Site;
+use crate::spent::{BlockWithUndo, fee, spent_outputs};
 
 /// Maximum number of rivals, and of side-branch blocks, listed for a transaction.
 const MAX_LISTED: usize = 20;

@@ -13,14 +13,14 @@ use lookup::{Found, Lookup, Rival, Status};
 use maud::{Markup, html};
 use quarry_core::primitives::{BlockHash, Encode, Txid, UncheckedAmount};
 use quarry_core::util::format::count;
+use quarry_mempool::RemovalReason;
 use serde::Deserialize;
 
 use super::index_of;
 use super::layout::{self, BlockState, card, short_block_link, shown, tx_link, value};
-use crate::explorer::error::RequestError;
-use crate::explorer::regtest;
-use crate::explorer::site::Site;
-use crate::mempool::RemovalReason;
+use crate::error::RequestError;
+use crate::regtest;
+use crate::site::Site;
 
 /// Maximum number of inputs, and of outputs, listed. The largest transactions have thousands.
 const LISTED: usize = 200;

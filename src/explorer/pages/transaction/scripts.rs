@@ -6,7 +6,7 @@ use quarry_core::primitives::{Script, TxOut};
 
 use super::lookup::Found;
 use super::{LISTED, rest};
-use crate::explorer::format::asm;
+use crate::format::asm;
 
 pub(super) fn render(found: &Found) -> Markup {
     let tx = &found.tx;

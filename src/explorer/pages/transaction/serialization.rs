@@ -8,11 +8,11 @@ use quarry_core::primitives::{
 use quarry_core::util::format::{count, tail};
 
 use super::LISTED;
-use crate::explorer::format::{readable, utc};
-use crate::explorer::pages::bytes::{Annotated, Role};
-use crate::explorer::pages::layout::value;
-use crate::explorer::regtest;
-use crate::explorer::site::Site;
+use crate::format::{readable, utc};
+use crate::pages::bytes::{Annotated, Role};
+use crate::pages::layout::value;
+use crate::regtest;
+use crate::site::Site;
 
 /// Lock times from this value on are Unix times, and lower ones are heights.
 const LOCK_TIME_THRESHOLD: u32 = 500_000_000;

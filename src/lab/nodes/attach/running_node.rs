@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::util::sync::lock;
-use quarry_node::rpc::results::{ConfiguredControls, GetMiningStatus, GetNodeInfo, PeerEntry};
-use quarry_node::rpc::{Client, ClientError};
+use quarry_rpc::results::{ConfiguredControls, GetMiningStatus, GetNodeInfo, PeerEntry};
+use quarry_rpc::{Client, ClientError};
 use quarry_sim::model::log::unix_time;
 use serde_json::json;
 

@@ -14,8 +14,8 @@ use std::sync::{Arc, Mutex};
 use quarry_core::primitives::{Amount, BlockHash, Txid, Work};
 use quarry_core::util::log;
 use quarry_core::util::sync::lock;
-use quarry_node::explorer::{StreamEvent, StreamRecord};
-use quarry_node::rpc::results::{
+use quarry_explorer::{StreamEvent, StreamRecord};
+use quarry_rpc::results::{
     DecodedInput, DecodedTransaction, GetBlock, GetBlockchainInfo, GetRawTransaction, OutputValue,
     PeerEntry,
 };

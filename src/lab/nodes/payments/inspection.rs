@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use quarry_core::primitives::{Amount, Block, BlockHash, Decode, Encode, Transaction, Txid};
 use quarry_core::util::sync::lock;
-use quarry_node::rpc::results::{GetBlockHeader, GetRawTransaction};
+use quarry_rpc::results::{GetBlockHeader, GetRawTransaction};
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::Outcome;
 use quarry_sim::model::event::Event;

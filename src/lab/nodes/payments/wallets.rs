@@ -9,7 +9,7 @@ use std::time::Duration;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::format;
 use quarry_core::util::sync::lock;
-use quarry_node::rpc::results::{GenerateBlock, GetTxOut};
+use quarry_rpc::results::{GenerateBlock, GetTxOut};
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Outcome, Payment, check_label};
 use quarry_sim::model::event::{Event, Level};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quarry_core::util::log;
 use quarry_core::util::sync::lock;
-use quarry_node::node::{DataDir, NetworkDir};
+use quarry_node::{DataDir, NetworkDir};
 use quarry_sim::error::LabError;
 use quarry_sim::model::event::{Level, NodeState};
 

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use quarry_node::node::{DataDir, NetworkDir};
+use quarry_node::{DataDir, NetworkDir};
 use quarry_sim::error::LabError;
 
 use crate::directory::Lab;

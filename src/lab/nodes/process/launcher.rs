@@ -16,7 +16,7 @@ use quarry_core::os::locks::holder_of_foreign;
 use quarry_core::os::process::own_program;
 use quarry_core::os::signals::spawn_in_own_group;
 use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_child_priority};
-use quarry_node::node::{DataDir, NetworkDir, read_small_file};
+use quarry_node::{DataDir, NetworkDir, read_small_file};
 use quarry_sim::error::LabError;
 use quarry_sim::model::chain::{CLASS_CHAIN, SCENARIO_CHAIN};
 use quarry_sim::model::config::LabConfig;

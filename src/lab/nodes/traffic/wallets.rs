@@ -6,7 +6,7 @@ use std::time::Duration;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::{Address, SecretKey, sign_input};
 use quarry_core::primitives::{Amount, BlockHash, Encode, OutPoint, PubkeyHash, Transaction};
-use quarry_node::rpc::results::{ScanTxOutSet, SpenderEntry};
+use quarry_rpc::results::{ScanTxOutSet, SpenderEntry};
 use quarry_sim::error::LabError;
 use quarry_sim::model::payments::{Utxo, size, total, unsigned};
 use quarry_sim::model::random::Random;

@@ -12,9 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::super::job_source::JobSource;
 use super::super::jobs::Work;
-use crate::miner::testing::{
-    Node, TEST_TIMEOUT, sleep_briefly, unminable, unminable_with_tx, wait_until,
-};
+use crate::testing::{Node, TEST_TIMEOUT, sleep_briefly, unminable, unminable_with_tx, wait_until};
 
 /// Returns a job source for `node`, the sender that enables it, and the receiver of its work.
 fn source_of(

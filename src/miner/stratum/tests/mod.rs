@@ -16,8 +16,8 @@ use super::difficulty::Difficulty;
 use super::jobs::Work;
 use super::limits::{HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, MAX_JOBS, MAX_NAMES, MAX_REJECTIONS};
 use super::session::{Event, SessionOutput};
-use crate::miner::external_fee_interval;
-use crate::miner::template::Template;
+use crate::external_fee_interval;
+use crate::template::Template;
 
 fn block_of(output: &mut SessionOutput) -> Block {
     Block::clone(output.block.take().expect("a block").block.block())

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::super::jobs::Work;
 use super::super::payout::Payouts;
 use super::super::session::{Now, Session, SessionOutput};
-use crate::miner::template::Template;
+use crate::template::Template;
 
 pub(super) const MINER: PubkeyHash = PubkeyHash::from_bytes([5; 20]);
 pub(super) const NODE: PubkeyHash = PubkeyHash::from_bytes([6; 20]);

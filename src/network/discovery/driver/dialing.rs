@@ -15,17 +15,17 @@ use quarry_core::os::pod::is_pod;
 use quarry_core::util::log;
 
 use super::Discovery;
-use crate::network::AddedPeer;
-use crate::network::context::Context;
-use crate::network::discovery::{
+use crate::AddedPeer;
+use crate::context::Context;
+use crate::discovery::{
     NetGroup, Route, ip_of, is_container, is_from_lan, is_quic, socket_address, socket_text,
     strip_peer_id,
 };
-use crate::network::handle::RemoveTarget;
-use crate::network::limits::MAX_MDNS_PEERS;
-use crate::network::peers::{Dialer, Peer, Source, TargetId, select_surplus};
-use crate::network::task_result::TaskResult;
-use crate::network::transport::{is_handshake_cut, why_unreachable};
+use crate::handle::RemoveTarget;
+use crate::limits::MAX_MDNS_PEERS;
+use crate::peers::{Dialer, Peer, Source, TargetId, select_surplus};
+use crate::task_result::TaskResult;
+use crate::transport::{is_handshake_cut, why_unreachable};
 
 /// Minimum age of a surplus outbound connection before it is closed, so that a peer from across a
 /// partition has time to share its chain.

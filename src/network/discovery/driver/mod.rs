@@ -16,16 +16,16 @@ use quarry_core::primitives::unix_now;
 use quarry_core::util::log;
 use quarry_core::util::millis;
 
-use crate::network::KnownPeer;
-use crate::network::context::{Context, Outgoing};
-use crate::network::discovery::{
+use crate::KnownPeer;
+use crate::context::{Context, Outgoing};
+use crate::discovery::{
     Confirmed, DiscoveredPeer, OwnAddresses, Scope, advertisable, ip_of, kademlia_protocol_id,
     reachable, strip_peer_id, with_listen_port,
 };
-use crate::network::limits::ADDRESS_LOG;
-use crate::network::limits::OUTBOUND_TARGET;
-use crate::network::peers::{Dialer, Peer, PeerFinder, wants_addresses};
-use crate::network::task_result::TaskResult;
+use crate::limits::ADDRESS_LOG;
+use crate::limits::OUTBOUND_TARGET;
+use crate::peers::{Dialer, Peer, PeerFinder, wants_addresses};
+use crate::task_result::TaskResult;
 use crate::wire::limits::MAX_ADDRESSES;
 use crate::wire::{PeerAddress, Request};
 use peers_file::PeerStore;

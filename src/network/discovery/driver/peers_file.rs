@@ -11,8 +11,8 @@ use quarry_core::os::pod::is_replica;
 use quarry_core::util::log;
 use serde::{Deserialize, Serialize};
 
-use crate::network::discovery::address_book::{AddressBook, FilePeers, PeerAddresses};
-use crate::network::peers::{BanEntry, BanTarget, Bans, PeerTable};
+use crate::discovery::address_book::{AddressBook, FilePeers, PeerAddresses};
+use crate::peers::{BanEntry, BanTarget, Bans, PeerTable};
 
 pub(crate) const PEERS_FILE: &str = "peers.json";
 /// Outbound peers that are dialed first after a restart, to prevent eclipse attacks at startup.
@@ -186,7 +186,7 @@ impl PeerStore {
 ///
 /// # Errors
 /// Fails if the file cannot be read or parsed.
-pub(crate) fn check_peers_file(path: &Path) -> io::Result<()> {
+pub fn check_peers_file(path: &Path) -> io::Result<()> {
     read(path).map(drop)
 }
 
@@ -216,7 +216,7 @@ mod tests {
     use libp2p::swarm::ConnectionId;
 
     use super::*;
-    use crate::network::peers::Connection;
+    use crate::peers::Connection;
 
     fn address(last: u8) -> Multiaddr {
         format!("/ip4/10.0.0.{last}/tcp/7667").parse().unwrap()

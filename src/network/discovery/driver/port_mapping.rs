@@ -5,10 +5,10 @@ use std::time::Duration;
 use libp2p::{Multiaddr, upnp};
 use quarry_core::util::log;
 
-use crate::network::Condition;
-use crate::network::context::Context;
-use crate::network::discovery::OwnAddresses;
-use crate::network::limits::UPNP_TIMEOUT;
+use crate::Condition;
+use crate::context::Context;
+use crate::discovery::OwnAddresses;
+use crate::limits::UPNP_TIMEOUT;
 
 /// The failure that libp2p has reported, if any.
 #[derive(Default)]

@@ -15,15 +15,11 @@ use quarry_core::primitives::ChainId;
 use tokio::net::lookup_host;
 use tokio::time::sleep;
 
-use crate::network::discovery::{
-    MdnsIpv6, Route, is_from_lan, is_quic, socket_address, strip_peer_id,
-};
-use crate::network::limits::DIAL_TIMEOUT;
-use crate::network::req_resp::info::{self, Info};
-use crate::network::transport::{
-    self, Bandwidth, NetworkKey, Shaper, is_handshake_cut, why_unreachable,
-};
-use crate::network::{Invitation, NetworkError};
+use crate::discovery::{MdnsIpv6, Route, is_from_lan, is_quic, socket_address, strip_peer_id};
+use crate::limits::DIAL_TIMEOUT;
+use crate::req_resp::info::{self, Info};
+use crate::transport::{self, Bandwidth, NetworkKey, Shaper, is_handshake_cut, why_unreachable};
+use crate::{Invitation, NetworkError};
 
 /// Addresses of one DNS name that are tried, one after the other.
 const MAX_ADDRESSES: usize = 4;

@@ -22,8 +22,8 @@ use target::{ALLOWED_QUICK_RETRIES, FAST, LOST_URGENCY, Target};
 pub(crate) use target::{DisconnectReason, Rejection, Source};
 
 use super::stale_tip::StaleTip;
-use crate::network::discovery::{NetGroup, Route};
-use crate::network::limits::{CONNECT_TO_ALL, OUTBOUND_TARGET};
+use crate::discovery::{NetGroup, Route};
+use crate::limits::{CONNECT_TO_ALL, OUTBOUND_TARGET};
 
 /// Maximum dial targets.
 const MAX_TARGETS: usize = 1_100;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use libp2p::{Multiaddr, PeerId};
 
-use crate::network::discovery::{NetGroup, Route};
+use crate::discovery::{NetGroup, Route};
 
 /// Initial and maximum retry delay for urgent targets.
 pub(super) const FAST: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));

@@ -1,7 +1,7 @@
 //! Tests of the dial schedule.
 
 use super::*;
-use crate::network::testing::ms;
+use crate::testing::ms;
 
 fn address(last: u8) -> Multiaddr {
     format!("/ip4/10.0.0.{last}/tcp/7667").parse().unwrap()

@@ -7,9 +7,9 @@ use libp2p::PeerId;
 use quarry_core::util::log;
 use tokio::sync::watch;
 
-use crate::network::context::Context;
-use crate::network::controls::AllowedPeer;
-use crate::network::peers::Dialer;
+use crate::context::Context;
+use crate::controls::AllowedPeer;
+use crate::peers::Dialer;
 
 /// Owns the list of allowed peers as the operator gave it, and publishes it to handles.
 pub(crate) struct AllowList {

@@ -7,12 +7,12 @@ use libp2p::PeerId;
 use quarry_core::util::log;
 use quarry_core::util::millis;
 
-use crate::network::BanInfo;
-use crate::network::context::Context;
-use crate::network::discovery::PeerStore;
-use crate::network::discovery::ip_of;
-use crate::network::limits::{INCOMPATIBLE_LOG, INCOMPATIBLE_PEER_TIMEOUT, MANUAL_PEER_LOG};
-use crate::network::peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Scores, Source};
+use crate::BanInfo;
+use crate::context::Context;
+use crate::discovery::PeerStore;
+use crate::discovery::ip_of;
+use crate::limits::{INCOMPATIBLE_LOG, INCOMPATIBLE_PEER_TIMEOUT, MANUAL_PEER_LOG};
+use crate::peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Scores, Source};
 
 /// An IPv4 address or IPv6 /64 is banned once this many of its peers have been banned.
 const BANS_PER_IP: usize = 5;

@@ -7,18 +7,18 @@ use std::time::Duration;
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::{ConnectionError, ConnectionId, ListenError};
 use libp2p::{Multiaddr, PeerId, ping};
+use quarry_chain::events::{Event as NodeEvent, PeerEvent};
 use quarry_core::os::interfaces::source_for;
 use quarry_core::os::pod::is_replica;
 use quarry_core::util::{log, millis};
 
 use super::inbound_slots;
-use crate::events::{Event as NodeEvent, PeerEvent};
-use crate::network::context::Context;
-use crate::network::discovery::{ip_of, socket_text, strip_peer_id};
-use crate::network::handle::PeerChoice;
-use crate::network::peers::{Connection, Dialer, DisconnectReason, Peer, Rejection, Source};
-use crate::network::timer::Timer;
-use crate::network::transport::short_reason;
+use crate::context::Context;
+use crate::discovery::{ip_of, socket_text, strip_peer_id};
+use crate::handle::PeerChoice;
+use crate::peers::{Connection, Dialer, DisconnectReason, Peer, Rejection, Source};
+use crate::timer::Timer;
+use crate::transport::short_reason;
 
 /// A peer that accidentally opened a second connection closes it within this time.
 const DUPLICATE_GRACE: Duration = Duration::from_secs(3);

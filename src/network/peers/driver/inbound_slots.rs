@@ -10,10 +10,10 @@ use libp2p::PeerId;
 use quarry_core::util::log;
 
 use super::status_exchange;
-use crate::network::context::Context;
-use crate::network::discovery::ip_of;
-use crate::network::limits::{HANDSHAKE_TIMEOUT, MAX_REJECTED, REJECTION_TIME};
-use crate::network::peers::evict;
+use crate::context::Context;
+use crate::discovery::ip_of;
+use crate::limits::{HANDSHAKE_TIMEOUT, MAX_REJECTED, REJECTION_TIME};
+use crate::peers::evict;
 use crate::wire::Status;
 
 /// Starts the handshake of a new peer, unless the peer must wait for a slot.

@@ -9,16 +9,16 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use libp2p::{PeerId, identify};
+use quarry_chain::events::{Event as NodeEvent, PeerEvent};
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 
-use crate::events::{Event as NodeEvent, PeerEvent};
-use crate::network::context::{Context, Effect, Outgoing};
-use crate::network::peers::{Peer, StatusRequest};
-use crate::network::relay::driver::BlockRelay;
-use crate::network::sync::driver::SyncDriver;
-use crate::network::sync::driver::chain_up_to;
-use crate::network::sync::{PeerStatus, SyncEvent};
+use crate::context::{Context, Effect, Outgoing};
+use crate::peers::{Peer, StatusRequest};
+use crate::relay::driver::BlockRelay;
+use crate::sync::driver::SyncDriver;
+use crate::sync::driver::chain_up_to;
+use crate::sync::{PeerStatus, SyncEvent};
 use crate::wire::{Request, Status};
 
 /// Bounds on the interval between status polls of one peer.

@@ -12,8 +12,8 @@ use std::time::Duration;
 use libp2p::{Multiaddr, PeerId};
 
 use super::dialer::{Dialer, Source};
-use crate::network::discovery::{AddressBook, SharedAddress};
-use crate::network::limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET};
+use crate::discovery::{AddressBook, SharedAddress};
+use crate::limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET};
 
 /// Interval between address requests to a peer while outbound slots are free. With one failed dial
 /// and its backoff, it must stay below a minute.

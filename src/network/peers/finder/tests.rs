@@ -10,10 +10,10 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 use super::*;
-use crate::network::discovery::{NetGroup, Route, socket_address};
-use crate::network::limits::DIAL_TIMEOUT;
-use crate::network::peers::TargetId;
-use crate::network::peers::dialer::DisconnectReason;
+use crate::discovery::{NetGroup, Route, socket_address};
+use crate::limits::DIAL_TIMEOUT;
+use crate::peers::TargetId;
+use crate::peers::dialer::DisconnectReason;
 use crate::wire::limits::MAX_ADDRESSES;
 
 const NODES: usize = 6;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use quarry_chain::PreparedBlock;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, BlockHeader, Encode, Transaction, Txid};
 
-use crate::chain::PreparedBlock;
 use crate::wire::limits::MAX_BLOCK_BYTES;
 
 /// A transaction of a block, with its txid if it comes from the mempool. A peer's is not hashed yet.

@@ -4,14 +4,14 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quarry_chain::PreparedBlock;
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, ShortId, ShortIdKey, Transaction};
 use quarry_core::util::TokenBucket;
+use quarry_mempool::HashedTx;
 
 use super::assemble::Part;
-use crate::chain::PreparedBlock;
-use crate::mempool::HashedTx;
-use crate::network::limits::{STALL_TIMEOUT, block_transactions_quota, max_streams};
-use crate::network::sync::{PeerKey, Progress, Reconstructing};
+use crate::limits::{STALL_TIMEOUT, block_transactions_quota, max_streams};
+use crate::sync::{PeerKey, Progress, Reconstructing};
 use crate::wire::{BlockTransactionsRequest, CompactBlock, Protocol};
 
 /// Maximum concurrent reconstructions; each may hold a maximum-size block. Further blocks are

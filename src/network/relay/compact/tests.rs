@@ -8,12 +8,12 @@ use quarry_core::primitives::{
     Block, BlockHash, BlockHeader, CompactTarget, MerkleRoot, OutPoint, Script, Transaction, TxIn,
     TxOut, UncheckedAmount,
 };
+use quarry_mempool::HashedTx;
 
 use super::machine::MAX_REQUESTS_PER_PEER;
 use super::{Action, CompactBlocks, ReconstructionId, assemble, pick};
-use crate::mempool::HashedTx;
-use crate::network::sync::{PeerKey, Progress};
-use crate::network::testing::ms;
+use crate::sync::{PeerKey, Progress};
+use crate::testing::ms;
 use crate::wire::limits::MAX_GOSSIP_BLOCK;
 use crate::wire::{BlockGossip, CompactBlock};
 

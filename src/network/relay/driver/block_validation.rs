@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use libp2p::PeerId;
+use quarry_chain::{ChainHandle, PreparedBlock, SubmitError};
 use quarry_core::primitives::BlockHeader;
 use quarry_core::util::log;
 
-use crate::chain::{ChainHandle, PreparedBlock, SubmitError};
-use crate::network::peers::Misbehavior;
-use crate::network::relay::gossip::Form;
-use crate::network::sync::driver::{SnapshotSource, block_result, headers_result, with_snapshot};
-use crate::network::task_result::{Announced, AnnouncementResult, TaskResult};
+use crate::peers::Misbehavior;
+use crate::relay::gossip::Form;
+use crate::sync::driver::{SnapshotSource, block_result, headers_result, with_snapshot};
+use crate::task_result::{Announced, AnnouncementResult, TaskResult};
 use crate::wire::BlockGossip;
 
 /// Performs the checks needed before relaying a block announcement: its encoding, the header rules

@@ -7,23 +7,19 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 use libp2p::gossipsub::{MessageAcceptance, MessageId, PublishError};
+use quarry_chain::PreparedBlock;
 use quarry_core::consensus::CheckedBlock;
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode};
 use quarry_core::util::{TokenBucket, log};
 
 use super::{block_validation, count_ignored, ignore, liveness, report};
-use crate::chain::PreparedBlock;
-use crate::network::context::{Context, Effect};
-use crate::network::limits::{
-    MAX_BLOCK_VALIDATIONS, MIN_SIDE_BLOCK_COST, TINY_BLOCK, side_blocks_quota,
-};
-use crate::network::peers::Peer;
-use crate::network::relay::gossip::{
-    Form, Incoming, Orphan, Orphans, RecentBlocks, ValidationQuota,
-};
-use crate::network::sync::driver::{SnapshotSource, SyncDriver, chain_up_to, exceeds_tip_work};
-use crate::network::sync::{BlockValidationResult, ChainSnapshot, PeerStatus, SyncEvent};
-use crate::network::task_result::{Announced, AnnouncementResult};
+use crate::context::{Context, Effect};
+use crate::limits::{MAX_BLOCK_VALIDATIONS, MIN_SIDE_BLOCK_COST, TINY_BLOCK, side_blocks_quota};
+use crate::peers::Peer;
+use crate::relay::gossip::{Form, Incoming, Orphan, Orphans, RecentBlocks, ValidationQuota};
+use crate::sync::driver::{SnapshotSource, SyncDriver, chain_up_to, exceeds_tip_work};
+use crate::sync::{BlockValidationResult, ChainSnapshot, PeerStatus, SyncEvent};
+use crate::task_result::{Announced, AnnouncementResult};
 use crate::wire::BlockGossip;
 use crate::wire::limits::MAX_GOSSIP_BLOCK;
 
@@ -275,7 +271,7 @@ impl BlockRelay {
         ctx.notify_sync(SyncEvent::Snapshot(snapshot));
     }
 
-    /// Announces the chain's [new block](crate::chain::ChainHandle::new_block) before it is
+    /// Announces the chain's [new block](quarry_chain::ChainHandle::new_block) before it is
     /// connected. Peers do not penalize the announcement of an invalid block, but they do penalize
     /// its download. A header, which would start that download, therefore waits for
     /// [`Self::announce_tip`].

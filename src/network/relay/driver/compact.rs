@@ -7,9 +7,9 @@ use libp2p::PeerId;
 use quarry_core::util::log;
 
 use super::blocks::BlockRelay;
-use crate::network::context::{Context, Outgoing};
-use crate::network::relay::compact::{Action, CompactBlocks, assemble};
-use crate::network::task_result::TaskResult;
+use crate::context::{Context, Outgoing};
+use crate::relay::compact::{Action, CompactBlocks, assemble};
+use crate::task_result::TaskResult;
 use crate::wire::Request;
 
 /// Owns the reconstruction state machine and performs its actions.

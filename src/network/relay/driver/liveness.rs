@@ -6,7 +6,7 @@ use std::time::Duration;
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 
-use crate::network::context::Context;
+use crate::context::Context;
 
 /// How much later than a peer's status its gossip may deliver the same block.
 const GOSSIP_GRACE: Duration = Duration::from_secs(3);

@@ -1,8 +1,8 @@
 //! Builds the responses to peers' mempool requests. All functions block.
 
 use quarry_core::primitives::{Encode, Txid};
+use quarry_mempool::{Cursor, MempoolHandle, Summary};
 
-use crate::mempool::{Cursor, MempoolHandle, Summary};
 use crate::wire::limits::{MAX_MEMPOOL_IDS, MAX_MEMPOOL_PAGE_BYTES};
 use crate::wire::{MempoolCursor, MempoolFilter, MempoolPage, MempoolRequest, Response};
 

@@ -10,16 +10,16 @@ use std::time::Duration;
 use libp2p::PeerId;
 use quarry_core::primitives::Txid;
 use quarry_core::util::log;
+use quarry_mempool::MempoolHandle;
 
 use super::transactions::TransactionRelay;
 use super::tx_validation::{self, is_orphan};
-use crate::mempool::MempoolHandle;
-use crate::network::context::{Context, Outgoing};
-use crate::network::relay::gossip::QUEUE_TIME;
-use crate::network::relay::mempool_sync::{MempoolSync, PageRequest};
-use crate::network::relay::rejected::Rejected;
-use crate::network::sync::PeerKey;
-use crate::network::task_result::{PageResult, TaskResult};
+use crate::context::{Context, Outgoing};
+use crate::relay::gossip::QUEUE_TIME;
+use crate::relay::mempool_sync::{MempoolSync, PageRequest};
+use crate::relay::rejected::Rejected;
+use crate::sync::PeerKey;
+use crate::task_result::{PageResult, TaskResult};
 use crate::wire::limits::MAX_MEMPOOL_BUCKETS;
 use crate::wire::{MempoolCursor, MempoolFilter, MempoolRequest, Request, Response, Status};
 

@@ -18,9 +18,9 @@ use libp2p::gossipsub::{Event, MessageAcceptance, MessageId};
 use quarry_core::util::log;
 pub(crate) use transactions::TransactionRelay;
 
-use crate::network::context::Context;
-use crate::network::limits::ignored_quota;
-use crate::network::relay::gossip::{Inbox, Incoming, Kind};
+use crate::context::Context;
+use crate::limits::ignored_quota;
+use crate::relay::gossip::{Inbox, Incoming, Kind};
 
 /// Each message gets exactly one [`report`]: without validation if we are overloaded, which is not
 /// penalized, and otherwise after it.

@@ -16,12 +16,12 @@ use quarry_core::util::{TokenBucket, log};
 use tokio::task::coop::unconstrained;
 
 use super::{count_ignored, ignore, report, tx_validation};
-use crate::network::context::{Context, Effect};
-use crate::network::limits::{MAX_TRANSACTION_BYTES, MIN_BATCH_COST, MinRate, ignored_quota};
-use crate::network::relay::gossip::{Batch, Incoming, Outbox, ValidationQuota};
-use crate::network::sync::PeerKey;
-use crate::network::task_result::{BatchResult, TaskResult};
-use crate::network::timer::Timer;
+use crate::context::{Context, Effect};
+use crate::limits::{MAX_TRANSACTION_BYTES, MIN_BATCH_COST, MinRate, ignored_quota};
+use crate::relay::gossip::{Batch, Incoming, Outbox, ValidationQuota};
+use crate::sync::PeerKey;
+use crate::task_result::{BatchResult, TaskResult};
+use crate::timer::Timer;
 use crate::wire::encode_transaction_batch;
 
 /// Maximum own transactions per rebroadcast. The remainder follows in later rounds.
@@ -273,7 +273,7 @@ mod tests {
     use std::collections::HashSet;
 
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     #[test]
     fn early_rebroadcasts_are_rate_limited() {

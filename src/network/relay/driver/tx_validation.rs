@@ -6,11 +6,11 @@ use libp2p::PeerId;
 use libp2p::gossipsub::MessageAcceptance;
 use quarry_core::primitives::{BlockHash, Transaction};
 use quarry_core::util::log;
+use quarry_mempool::{Accepted, MempoolHandle, RejectError, TxSource};
 
-use crate::mempool::{Accepted, MempoolHandle, RejectError, TxSource};
-use crate::network::peers::Misbehavior;
-use crate::network::relay::Rejection;
-use crate::network::task_result::{BatchResult, PageResult};
+use crate::peers::Misbehavior;
+use crate::relay::Rejection;
+use crate::task_result::{BatchResult, PageResult};
 use crate::wire::{MempoolPage, decode_transaction_batch};
 
 /// Greatest age, in seconds, at which a downloaded transaction is gossiped. Gossip carries no age, so
@@ -143,11 +143,11 @@ fn batch_result(
 
 #[cfg(test)]
 mod tests {
+    use quarry_chain::testing::{TestChain, coinbase_coin, pay};
     use quarry_core::primitives::{Amount, OutPoint, Txid};
+    use quarry_mempool::testing::Running;
 
     use super::*;
-    use crate::chain::testing::{TestChain, coinbase_coin, pay};
-    use crate::mempool::testing::Running;
 
     fn result_of(results: Vec<Result<Accepted, RejectError>>) -> BatchResult {
         let transaction = Arc::new(Transaction {

@@ -29,9 +29,9 @@ use super::no_ip_tracking::forward_without_ip;
 use super::send_window::{SendWindow, Upgrade, idontwant};
 use super::settings::message_id;
 use super::{GossipBehaviour, Topics};
-use crate::network::discovery::{ip_of, is_local};
-use crate::network::limits::{gossip_state_quota, shared_gossip_state_quota};
-use crate::network::timer::Clock;
+use crate::discovery::{ip_of, is_local};
+use crate::limits::{gossip_state_quota, shared_gossip_state_quota};
+use crate::timer::Clock;
 
 type HandlerEvent = THandlerOutEvent<GossipBehaviour>;
 
@@ -326,7 +326,7 @@ mod tests {
 
     use super::super::build;
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     fn gossip() -> InboundQuota {
         let topics = Topics::new(&ChainId::from_bytes([7; 32]));

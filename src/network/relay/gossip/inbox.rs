@@ -61,7 +61,7 @@ impl Inbox {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     fn message(kind: Kind) -> Incoming {
         Incoming {

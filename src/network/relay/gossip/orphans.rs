@@ -62,7 +62,7 @@ impl Orphans {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
 
     fn orphan(parent: u8, bytes: usize) -> Orphan {
         Orphan {

@@ -7,7 +7,7 @@ use quarry_core::primitives::{Encode, Transaction};
 use quarry_core::util::{TokenBucket, log};
 
 use super::settings::MAX_TRANSACTION_MESSAGE;
-use crate::network::sync::PeerKey;
+use crate::sync::PeerKey;
 use crate::wire::limits::{BATCH_TARGET_BYTES, MAX_BATCH_TRANSACTIONS};
 
 /// Batches per [`PERIOD`] that are published before they are full. Beyond that rate, transactions
@@ -88,7 +88,7 @@ mod tests {
     use quarry_core::primitives::{OutPoint, Script, TxIn, TxOut, UncheckedAmount};
 
     use super::*;
-    use crate::network::testing::ms;
+    use crate::testing::ms;
     use crate::wire::{decode_transaction_batch, encode_transaction_batch};
 
     fn transaction(tag: usize, script: usize) -> Arc<Transaction> {

@@ -17,7 +17,7 @@ use libp2p::swarm::{ConnectionHandler, THandler, THandlerOutEvent};
 
 use super::GossipBehaviour;
 use super::settings::ID_BYTES;
-use crate::network::limits::MAX_QUEUED_BATCH_BYTES;
+use crate::limits::MAX_QUEUED_BATCH_BYTES;
 
 /// The length of a queue alone bounds the batches up to this size, at 256 KiB for each peer.
 const SMALL_BATCH: usize = 1 << 10;

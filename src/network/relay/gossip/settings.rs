@@ -10,7 +10,7 @@ use libp2p::gossipsub::{
 };
 use quarry_core::primitives::{ChainId, sha256};
 
-use crate::network::NetworkError;
+use crate::NetworkError;
 use crate::wire::limits::{MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK};
 
 /// Gossipsub with a filter that allows only our topics and limits subscriptions per request.

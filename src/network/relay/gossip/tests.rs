@@ -10,7 +10,7 @@ use libp2p::{PeerId, Swarm, SwarmBuilder, gossipsub, noise, tcp, yamux};
 use quarry_core::primitives::ChainId;
 
 use super::{GossipBehaviour, Topics, build};
-use crate::network::testing::listen;
+use crate::testing::listen;
 
 /// Upper bound on every wait, to turn a hang into a failure.
 const TIMEOUT: Duration = Duration::from_secs(60);

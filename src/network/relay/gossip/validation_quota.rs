@@ -61,7 +61,7 @@ impl ValidationQuota {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::limits::{MAX_TRANSACTION_BYTES, MIN_BATCH_COST};
+    use crate::limits::{MAX_TRANSACTION_BYTES, MIN_BATCH_COST};
 
     /// P11: if one peer took all capacity, other peers' messages would be dropped.
     ///

@@ -37,11 +37,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::network::discovery::NetGroup;
-use crate::network::limits::{
+use crate::discovery::NetGroup;
+use crate::limits::{
     MAX_CONCURRENT_BUILDS, MAX_SERVING_BYTES, SMALL_RESPONSE_BYTES, UNREAD_TIMEOUT,
 };
-use crate::network::sync::PeerKey;
+use crate::sync::PeerKey;
 use crate::wire::limits::MAX_BLOCK_BYTES;
 
 /// Combined limit for all unproven peers.

@@ -3,7 +3,7 @@
 use quarry_core::util::millis;
 
 use super::*;
-use crate::network::testing::ms;
+use crate::testing::ms;
 
 /// Maximum block size in these tests.
 const BLOCK: usize = 1_000_000;

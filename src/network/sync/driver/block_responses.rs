@@ -1,19 +1,22 @@
 //! Builds and decodes blocks responses. Both block, so they run in background tasks.
 
+use quarry_chain::{ChainReader, HintSource, PreparedBlock};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, BlockHash, Decode, Transaction};
+use quarry_core::util::limits::small_in_unit_tests;
 use quarry_core::util::log;
 
-use crate::chain::{ChainReader, HintSource, PreparedBlock};
-use crate::network::NetworkError;
-use crate::network::limits::TINY_BLOCK;
-use crate::network::req_resp::Version;
-use crate::network::sync::{BlocksResponse, Download, RequestFailure};
+use crate::NetworkError;
+use crate::limits::TINY_BLOCK;
+use crate::req_resp::Version;
+use crate::sync::{BlocksResponse, Download, RequestFailure};
 use crate::wire::limits::BLOCKS_SOFT_LIMIT;
 use crate::wire::{BlockGossip, HintedBlock, HintedBlocks, Response};
 
 /// Shorter requests are for large blocks, of which an iterator would read too much ahead.
-const MIN_SCAN_BLOCKS: usize = if cfg!(test) { 2 } else { 16 };
+fn min_scan_blocks() -> usize {
+    small_in_unit_tests(16, 2)
+}
 
 /// Builds a response of at most `budget` bytes, hints included, but with at least one block if any
 /// is found. Stored invalid blocks are skipped, because the peer would penalize us for them.
@@ -26,7 +29,7 @@ pub(crate) fn build(
     let mut blocks = Vec::with_capacity(hashes.len());
     let mut bytes = 0;
     // A download requests consecutive blocks.
-    let first = hashes.first().filter(|_| hashes.len() >= MIN_SCAN_BLOCKS);
+    let first = hashes.first().filter(|_| hashes.len() >= min_scan_blocks());
     let mut scanned = first
         .into_iter()
         .flat_map(|it| reader.old_blocks_from(it))
@@ -148,11 +151,11 @@ fn malformed(error: impl std::fmt::Display) -> RequestFailure {
 
 #[cfg(test)]
 mod tests {
+    use quarry_chain::testing::{TestChain, coinbase_coin, pay};
     use quarry_core::primitives::{Block, Encode};
 
     use super::*;
-    use crate::chain::testing::{TestChain, coinbase_coin, pay};
-    use crate::network::context::response_bytes;
+    use crate::context::response_bytes;
     use crate::wire::Protocol;
 
     /// A chain whose last three blocks have one, no and one signature.

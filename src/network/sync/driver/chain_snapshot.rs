@@ -3,13 +3,13 @@
 use std::cmp::Reverse;
 use std::sync::Mutex;
 
+use quarry_chain::{ChainReader, HeaderInfo};
 use quarry_core::consensus::min_relay_height;
 use quarry_core::primitives::{BlockHash, BlockHeader, Work};
 use quarry_core::util::sync::lock;
 
-use crate::chain::{ChainReader, HeaderInfo};
-use crate::network::limits::MISSING_WINDOW;
-use crate::network::sync::{
+use crate::limits::MISSING_WINDOW;
+use crate::sync::{
     CandidateTips, ChainSnapshot, CheckedHeaders, HeadersPresync, PeerStatus, PresyncError,
     check_work,
 };
@@ -185,11 +185,12 @@ pub(crate) fn chain_up_to(reader: &ChainReader, hash: &BlockHash) -> Option<Peer
 mod tests {
     use std::sync::Arc;
 
+    use quarry_chain::testing::TestChain;
+
     use super::super::validation::validate_headers;
     use super::*;
-    use crate::chain::testing::TestChain;
-    use crate::network::sync::{HeadersValidationResult, PeerKey, SyncEvent};
-    use crate::network::task_result::TaskResult;
+    use crate::sync::{HeadersValidationResult, PeerKey, SyncEvent};
+    use crate::task_result::TaskResult;
 
     fn tips(had: &[BlockHash]) -> CandidateTips {
         CandidateTips {

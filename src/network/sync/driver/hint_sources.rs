@@ -3,8 +3,7 @@
 use std::collections::VecDeque;
 
 use libp2p::PeerId;
-
-use crate::chain::HintSource;
+use quarry_chain::HintSource;
 
 /// Peers to remember, far more than can be connected. An attacker who displaces a record gains
 /// nothing that a new peer ID would not give.
@@ -56,10 +55,10 @@ impl HintSources {
 mod tests {
     use std::sync::Arc;
 
+    use quarry_chain::PreparedBlock;
     use quarry_core::consensus::ChainSpec;
 
     use super::*;
-    use crate::chain::PreparedBlock;
 
     /// Offers a hint for a block without signatures.
     fn fail(source: &HintSource) {

@@ -11,20 +11,20 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use libp2p::PeerId;
+use quarry_chain::PreparedBlock;
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 use tokio::sync::oneshot;
 
-use crate::chain::PreparedBlock;
-use crate::network::SyncProgress;
-use crate::network::context::{Context, Effect, Outgoing};
-use crate::network::peers::Misbehavior;
-use crate::network::req_resp::{Envelope, Version};
-use crate::network::sync::{
+use crate::SyncProgress;
+use crate::context::{Context, Effect, Outgoing};
+use crate::peers::Misbehavior;
+use crate::req_resp::{Envelope, Version};
+use crate::sync::{
     BlocksResponse, ChainSnapshot, PeerChains, PeerKey, Reconstructing, RequestFailure, RequestId,
     Sync, SyncAction, SyncEvent, SyncMisbehavior,
 };
-use crate::network::task_result::TaskResult;
+use crate::task_result::TaskResult;
 use crate::wire::{HeadersRequest, Request, Response};
 pub(crate) use chain_snapshot::{SnapshotSource, chain_up_to, exceeds_tip_work};
 use decoder::Decoder;

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 
-use crate::network::context::Context;
-use crate::network::limits::{DIAL_TIMEOUT, HANDSHAKE_TIMEOUT};
-use crate::network::peers::{Dialer, Peer};
+use crate::context::Context;
+use crate::limits::{DIAL_TIMEOUT, HANDSHAKE_TIMEOUT};
+use crate::peers::{Dialer, Peer};
 
 /// Time for mDNS to find the nodes of the LAN. libp2p sends two queries within it.
 const MDNS_TIME: Duration = Duration::from_millis(1500);

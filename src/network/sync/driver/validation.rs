@@ -3,20 +3,20 @@
 
 use std::sync::Arc;
 
+use quarry_chain::{
+    BlockAccepted, ChainHandle, ChainReader, HeaderInfo, PreparedBlock, SubmitError,
+};
 use quarry_core::consensus::{RuleError, check_header_context_free};
 use quarry_core::primitives::{BlockHeader, Work};
 use quarry_core::util::log;
 use tokio::sync::oneshot;
 
 use super::chain_snapshot::SnapshotSource;
-use crate::chain::{
-    BlockAccepted, ChainHandle, ChainReader, HeaderInfo, PreparedBlock, SubmitError,
-};
-use crate::network::sync::{
+use crate::sync::{
     BlockValidationResult, ChainSnapshot, HeadersPresync, HeadersValidationResult, PeerKey,
     PresyncError, SyncEvent,
 };
-use crate::network::task_result::TaskResult;
+use crate::task_result::TaskResult;
 
 /// Ends a task with the `result` of a new chain snapshot. That is taken on a blocking thread,
 /// unless it needs only a few lookups because the node has all blocks but one.

@@ -4,8 +4,8 @@ use quarry_core::primitives::BlockHash;
 
 use super::headers::{branch, flat, work};
 use super::sim::{Behaviour, World};
-use crate::network::sync::downloads::MAX_VALIDATING;
-use crate::network::sync::{BlocksResponse, PeerKey, PeerStatus, SyncEvent, SyncMisbehavior};
+use crate::sync::downloads::MAX_VALIDATING;
+use crate::sync::{BlocksResponse, PeerKey, PeerStatus, SyncEvent, SyncMisbehavior};
 
 #[track_caller]
 fn assert_synced(sim: &mut World, height: u32) {
@@ -273,7 +273,7 @@ fn unsolicited_blocks_are_penalized() {
 fn responses_to_unknown_requests_are_ignored() {
     let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 20);
-    let request = crate::network::sync::RequestId(999);
+    let request = crate::sync::RequestId(999);
     sim.connect(&chain, Behaviour::Honest);
     sim.event(SyncEvent::HeadersReceived {
         request,
@@ -297,7 +297,7 @@ fn late_and_duplicate_responses_are_ignored() {
     let chain = branch(&[], 0, 20);
     let silent = sim.connect(&chain, Behaviour::Silent);
     let request = *sim.in_flight.keys().next().unwrap();
-    let failure = crate::network::sync::RequestFailure::Timeout;
+    let failure = crate::sync::RequestFailure::Timeout;
     sim.event(SyncEvent::RequestFailed { request, failure });
     for _ in 0..2 {
         let headers = chain.clone();

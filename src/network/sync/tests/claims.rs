@@ -2,7 +2,7 @@
 
 use super::headers::{branch, flat, work};
 use super::sim::{Behaviour, World};
-use crate::network::sync::{Obstacle, PeerStatus, SyncEvent, SyncMisbehavior};
+use crate::sync::{Obstacle, PeerStatus, SyncEvent, SyncMisbehavior};
 
 /// The response was built before the peer had the blocks of its next status, and arrives after it.
 #[test]

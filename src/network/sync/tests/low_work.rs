@@ -8,7 +8,7 @@ use quarry_core::primitives::BlockHeader;
 
 use super::headers::{NOW, branch, flat, grow, steep, work};
 use super::sim::{Behaviour, World};
-use crate::network::sync::{HeadersPresync, PresyncError, SyncMisbehavior};
+use crate::sync::{HeadersPresync, PresyncError, SyncMisbehavior};
 
 /// Minimum number of headers that the attacker sends in each test.
 const FLOOD: usize = 100_000;
@@ -33,7 +33,7 @@ fn flood() -> Vec<BlockHeader> {
 }
 
 /// Runs until `peer` has sent the flood.
-fn run_flood(sim: &mut World, peer: crate::network::sync::PeerKey) {
+fn run_flood(sim: &mut World, peer: crate::sync::PeerKey) {
     while sim.peer(peer).headers_sent < FLOOD {
         assert!(sim.now < 3_600_000, "the flood was not sent in time");
         sim.run(sim.now + 10_000);
@@ -246,7 +246,7 @@ fn block_announcements_do_not_restart_presync() {
     let peer = sim.connect(&chain, Behaviour::Honest);
     for _ in 0..50 {
         sim.run(sim.now + 100);
-        sim.event(crate::network::sync::SyncEvent::UnknownParent { peer });
+        sim.event(crate::sync::SyncEvent::UnknownParent { peer });
     }
     assert_eq!(sim.header_count(), 5_000);
 }

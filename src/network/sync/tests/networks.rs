@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use crate::testing::sized;
 use itertools::Itertools;
 
 use super::sim::{END, LAST_BLOCKS, Report, SECOND, World};
@@ -64,7 +65,7 @@ fn run(seed: u64, hosts: Option<usize>) -> World {
 /// Covers scenario P17.
 #[test]
 fn networks_converge_for_every_seed() {
-    let (first, count) = (setting(FIRST), crate::sized(4, setting(SEEDS)));
+    let (first, count) = (setting(FIRST), sized(4, setting(SEEDS)));
     let next = AtomicU64::new(first);
     let results = Mutex::new(Results::default());
     let started = Instant::now();
@@ -177,7 +178,7 @@ impl Results {
 /// Covers scenario P17.
 #[test]
 fn regression_seeds_converge() {
-    for seed in [72, 284, 762, 1239].into_iter().take(crate::sized(1, 4)) {
+    for seed in [72, 284, 762, 1239].into_iter().take(sized(1, 4)) {
         run(seed, None);
     }
 }
@@ -191,7 +192,7 @@ fn two_hundred_hosts_converge_long_variant() {
 
 #[test]
 fn same_seed_produces_the_same_trace() {
-    for seed in 1..=crate::sized(1, 3) {
+    for seed in 1..=sized(1, 3) {
         let (one, other) = (run(seed, Some(12)), run(seed, Some(12)));
         assert_eq!(one.trace, other.trace, "seed {seed}");
         assert_ne!(one.trace, run(seed + 100, Some(12)).trace);

@@ -2,8 +2,8 @@
 
 use super::headers::{branch, flat};
 use super::sim::{Behaviour, World};
-use crate::network::sync::{Arrivals, PeerKey, Progress, Reconstructing};
-use crate::network::testing::ms;
+use crate::sync::{Arrivals, PeerKey, Progress, Reconstructing};
+use crate::testing::ms;
 
 /// Connects a peer with `length` blocks, and lets its block responses take `delay` ms.
 fn connect_slow(sim: &mut World, behaviour: Behaviour, length: usize, delay: u64) -> PeerKey {

@@ -3,20 +3,18 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use quarry_chain::{ChainReader, HeaderInfo};
 use quarry_core::primitives::{
     Amount, OutPoint, PubkeyHash, Script, Transaction, TxIn, TxOut, Txid,
 };
+use quarry_mempool::Pool;
 use serde_json::{Map, Value, json};
 
-use crate::chain::{ChainReader, HeaderInfo};
-use crate::mempool::Pool;
-use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::json::amount::amount;
-use crate::rpc::json::{core_types, scan_objects};
-use crate::rpc::schema::arguments::Arguments;
-use crate::rpc::schema::method::{
-    Call, Kind, Method, RpcResult, optional, required, wrap_in_place,
-};
+use crate::error::{RpcError, code, db_read};
+use crate::json::amount::amount;
+use crate::json::{core_types, scan_objects};
+use crate::schema::arguments::Arguments;
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required, wrap_in_place};
 
 pub(crate) static METHODS: &[Method] = &[Method {
     name: "getdescriptoractivity",

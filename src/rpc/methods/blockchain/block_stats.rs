@@ -3,8 +3,8 @@
 use quarry_core::primitives::{Block, Coin, Encode, Script, TxOut};
 use serde_json::{Map, Value, json};
 
-use crate::rpc::json::core_types;
-use crate::rpc::json::core_types::WEIGHT;
+use crate::json::core_types;
+use crate::json::core_types::WEIGHT;
 
 /// Bitcoin Core's `PER_UTXO_OVERHEAD` in bytes: outpoint, height and coinbase flag.
 const PER_UTXO_OVERHEAD: i64 = 41;

@@ -1,14 +1,14 @@
 //! Block queries: `getblock`, `getblockheader`, `getblockstats` and `getchaintxstats`.
 
+use quarry_chain::{ChainReader, HeaderInfo, Tip};
 use quarry_core::primitives::{Amount, Block, BlockHash, Coin, Decode, Encode, Transaction};
 use quarry_core::util::input::excerpt;
 use serde_json::{Map, Value, json};
 
 use super::block_stats::{BlockStats, utxo_bytes};
-use crate::chain::{ChainReader, HeaderInfo, Tip};
-use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::json::core_types;
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, SAMPLE_BLOCK, optional, required};
+use crate::error::{RpcError, code, db_read};
+use crate::json::core_types;
+use crate::schema::method::{Call, Kind, Method, RpcResult, SAMPLE_BLOCK, optional, required};
 
 /// Default window of `getchaintxstats` in seconds: one month, as in Bitcoin Core.
 const STATS_SECONDS: u32 = 30 * 24 * 60 * 60;

@@ -4,18 +4,18 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use quarry_chain::{Tip, TipStatus};
 use quarry_core::primitives::BlockHash;
+use quarry_network::SyncProgress;
 use serde_json::{Value, json};
 
 use super::blocks::known_header;
-use crate::chain::{Tip, TipStatus};
-use crate::network::SyncProgress;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::core_types;
-use crate::rpc::json::core_types::difficulty;
-use crate::rpc::methods::network::warnings;
-use crate::rpc::results::GetBlockchainInfo;
-use crate::rpc::schema::method::{
+use crate::error::{RpcError, code};
+use crate::json::core_types;
+use crate::json::core_types::difficulty;
+use crate::methods::network::warnings;
+use crate::results::GetBlockchainInfo;
+use crate::schema::method::{
     Call, Kind, Method, Param, RpcResult, SAMPLE_BLOCK, join_with_commas, optional, required,
     wrap_in_place,
 };

@@ -5,13 +5,13 @@ use std::collections::HashMap;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Script};
 use quarry_core::util::input::excerpt;
+use quarry_wallet::Descriptor;
 use serde_json::{Value, json};
 
-use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::json::scan_objects;
-use crate::rpc::results::{DecimalAmount, ScanTxOutSet, ScannedUtxo};
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::Descriptor;
+use crate::error::{RpcError, code, db_read};
+use crate::json::scan_objects;
+use crate::results::{DecimalAmount, ScanTxOutSet, ScannedUtxo};
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 pub(crate) static METHODS: &[Method] = &[Method {
     name: "scantxoutset",

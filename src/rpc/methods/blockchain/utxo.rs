@@ -6,16 +6,16 @@ use quarry_core::primitives::{
     Amount, Decode, Encode, MerkleProof, OutPoint, Script, Transaction, Txid,
 };
 use quarry_core::util::input::excerpt;
+use quarry_mempool::Pool;
 use serde_json::{Map, Value, json};
 
 use super::utxo_digest::{SetDigest, SetHash};
-use crate::mempool::Pool;
-use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::json::amount::amount;
-use crate::rpc::json::core_types;
-use crate::rpc::results::{DecimalAmount, GetTxOut};
-use crate::rpc::schema::arguments::Arguments;
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::error::{RpcError, code, db_read};
+use crate::json::amount::amount;
+use crate::json::core_types;
+use crate::results::{DecimalAmount, GetTxOut};
+use crate::schema::arguments::Arguments;
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 pub(crate) static METHODS: &[Method] = &[
     Method {

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use quarry_chain::ChainReader;
 use quarry_core::consensus::{
     CheckedBlock, ConnectContext, check_block_context_free, check_block_contextual, connect_block,
 };
@@ -10,8 +11,7 @@ use quarry_core::primitives::{BlockUndo, Coin, OutPoint, Txid};
 use quarry_core::util::log;
 use serde_json::json;
 
-use crate::chain::ChainReader;
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional};
 
 /// Default number of blocks to check (Bitcoin Core, `DEFAULT_CHECKBLOCKS`).
 const DEFAULT_BLOCKS: u32 = 6;

@@ -9,21 +9,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
+use quarry_chain::ProposalError;
 use quarry_core::consensus::{ChainSpec, RuleError};
 use quarry_core::primitives::{Block, BlockHash, Encode, PubkeyHash, Txid};
+use quarry_miner::{
+    CoinbaseReserve, Template, build_template_with_reserve_blocking, external_fee_interval,
+};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use tokio::time::sleep;
 
 use super::{EMPTY_BLOCK, decode_prefix};
-use crate::chain::ProposalError;
-use crate::miner::{
-    CoinbaseReserve, Template, build_template_with_reserve_blocking, external_fee_interval,
-};
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::json::core_types;
-use crate::rpc::schema::method::{Call, RpcResult};
+use crate::context::RpcContext;
+use crate::error::{RpcError, code, db_read};
+use crate::json::core_types;
+use crate::schema::method::{Call, RpcResult};
 
 /// Maximum duration of a long poll, so that a vanished client cannot hold its permit forever.
 const LONG_POLL_TIME: Duration = Duration::from_secs(10 * 60);

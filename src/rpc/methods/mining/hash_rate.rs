@@ -1,11 +1,11 @@
 //! Network hash rate estimation from recent blocks.
 
 use itertools::Itertools;
+use quarry_chain::ChainReader;
 use serde_json::json;
 
-use crate::chain::ChainReader;
-use crate::rpc::error::RpcError;
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
+use crate::error::RpcError;
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional};
 
 /// Default window in blocks (Bitcoin Core, `getnetworkhashps`).
 pub(crate) const HASH_RATE_BLOCKS: u32 = 120;

@@ -5,20 +5,20 @@ pub(crate) mod hash_rate;
 
 use block_template::getblocktemplate;
 use hash_rate::{HASH_RATE_BLOCKS, hash_rate};
+use quarry_chain::{BlockAccepted, PreparedBlock, SubmitError};
 use quarry_core::consensus::{RuleError, required_bits};
 use quarry_core::primitives::{Amount, Block, BlockHeader, Decode, Reader};
 use quarry_core::util::format;
+use quarry_miner::{CoinbaseReserve, GuestMining, HashRate, MinerHandle, WorkerInfo, guest_share};
 use serde::Deserialize;
 use serde_json::{Number, Value, json};
 
 use super::network::warnings;
-use crate::chain::{BlockAccepted, PreparedBlock, SubmitError};
-use crate::miner::{CoinbaseReserve, GuestMining, HashRate, MinerHandle, WorkerInfo, guest_share};
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::core_types;
-use crate::rpc::json::core_types::difficulty;
-use crate::rpc::results::{DecimalAmount, GetMiningInfo, GetMiningStatus, NextBlock};
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::error::{RpcError, code};
+use crate::json::core_types;
+use crate::json::core_types::difficulty;
+use crate::results::{DecimalAmount, GetMiningInfo, GetMiningStatus, NextBlock};
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 /// Bitcoin Core's reject reason for a block without transactions.
 const EMPTY_BLOCK: &str = "bad-blk-length";

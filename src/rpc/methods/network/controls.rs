@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
+use quarry_core::util::input::excerpt;
+use quarry_network::{AllowedPeer, ControlError, LinkRule, Shape};
 use serde_json::{Number, Value, json};
 
-use crate::network::{AllowedPeer, ControlError, LinkRule, Shape};
-use crate::rpc::error::RpcError;
-use crate::rpc::results::LinkEntry;
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use quarry_core::util::input::excerpt;
-
 use super::network;
+use crate::error::RpcError;
+use crate::results::LinkEntry;
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 pub(super) const GET_ALLOWED_PEERS: Method = Method {
     name: "getallowedpeers",

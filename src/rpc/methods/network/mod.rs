@@ -11,15 +11,15 @@ use std::time::Duration;
 use itertools::Itertools;
 use quarry_core::primitives::Amount;
 use quarry_core::util::input::excerpt;
+use quarry_network::{NetworkHandle, PeerInfo};
 use serde_json::{Value, json};
 
-use crate::network::{NetworkHandle, PeerInfo};
-use crate::rpc::RpcContext;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::results::{
+use crate::RpcContext;
+use crate::error::{RpcError, code};
+use crate::results::{
     ConnectionType, DecimalAmount, GetNetworkInfo, LocalAddress, PeerEntry, Reachability,
 };
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 pub(crate) static METHODS: &[Method] = &[
     Method {

@@ -2,15 +2,14 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use quarry_chain::SettableClock;
+use quarry_miner::{HashRate, MinerHandle};
 use serde_json::json;
-
-use crate::chain::SettableClock;
-use crate::miner::{HashRate, MinerHandle};
-use crate::rpc::results::{ConfiguredControls, GetNodeInfo};
-use crate::rpc::schema::method::{Call, Method, RpcResult};
 
 use super::controls::{allowed_list, describe};
 use super::network;
+use crate::results::{ConfiguredControls, GetNodeInfo};
+use crate::schema::method::{Call, Method, RpcResult};
 
 pub(super) const GET_NODE_INFO: Method = Method {
     name: "getnodeinfo",

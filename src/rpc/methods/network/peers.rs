@@ -1,14 +1,13 @@
 //! Manual peers, disconnection and bans.
 
 use quarry_core::util::input::{excerpt, trim};
+use quarry_network::{BanTarget, canonical_peer_address};
 use serde_json::{Value, json};
 
-use crate::network::{BanTarget, canonical_peer_address};
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::results::{AddedNodeConnection, AddedNodeEntry, BanEntry};
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-
 use super::{network, socket_text};
+use crate::error::{RpcError, code};
+use crate::results::{AddedNodeConnection, AddedNodeEntry, BanEntry};
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 /// Default duration of a manual ban in seconds, as in Bitcoin Core.
 const BAN_TIME: u64 = 86_400;

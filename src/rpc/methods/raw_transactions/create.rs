@@ -2,17 +2,17 @@
 
 use quarry_core::keys::SighashCache;
 use quarry_core::primitives::{Encode, OutPoint, Script};
+use quarry_wallet::psbt::without_signatures;
+use quarry_wallet::service::spend;
 use serde_json::json;
 
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::core_types;
-use crate::rpc::json::raw_transaction::{
+use crate::error::{RpcError, code};
+use crate::json::core_types;
+use crate::json::raw_transaction::{
     INPUTS, ISWITNESS, LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble, check_size, decode,
     decode_unfunded, is_signed,
 };
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, required};
-use crate::wallet::psbt::without_signatures;
-use crate::wallet_service::spend;
+use crate::schema::method::{Call, Kind, Method, RpcResult, required};
 
 /// An example transaction with one input and one output.
 const SAMPLE_TX: &str = r#""0200000001aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa0000000000fdffffff0140420f00000000001976a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac00000000""#;

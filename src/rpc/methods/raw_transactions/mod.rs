@@ -8,7 +8,7 @@ pub(crate) mod psbt_inspect;
 pub(crate) mod relay;
 pub(crate) mod sign;
 
-use crate::rpc::schema::method::Method;
+use crate::schema::method::Method;
 
 pub(crate) static METHODS: &[Method] = &[
     psbt_inspect::ANALYZEPSBT,

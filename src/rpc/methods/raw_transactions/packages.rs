@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, Decode, Transaction, Txid};
 use quarry_core::util::input::excerpt;
+use quarry_mempool::{Accepted, FeeRate, PackageResult, Policy, RejectError, TxSubmission};
 use serde_json::{Map, Value, json};
 
 use super::relay::{MAX_BURN_AMOUNT, MAX_FEE_RATE, max_fee_rate};
-use crate::mempool::{Accepted, FeeRate, PackageResult, Policy, RejectError, TxSubmission};
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
-use crate::rpc::results::{DecimalAmount, EffectiveFees, MempoolAcceptEntry};
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, required};
+use crate::error::{RpcError, code};
+use crate::json::amount::amount;
+use crate::results::{DecimalAmount, EffectiveFees, MempoolAcceptEntry};
+use crate::schema::method::{Call, Kind, Method, RpcResult, required};
 
 pub(crate) static METHODS: &[Method] = &[
     Method {

@@ -1,18 +1,18 @@
 //! Creating, combining and finalizing PSBTs (BIP174, BIP370), without a wallet.
 
 use quarry_core::primitives::Encode;
+use quarry_wallet::psbt::version2::PsbtVersion;
+use quarry_wallet::psbt::without_signatures;
+use quarry_wallet::{InputState, Psbt};
 use serde_json::{Value, json};
 
-use crate::rpc::error::{RpcError, db_read};
-use crate::rpc::json::raw_transaction::{
+use crate::error::{RpcError, db_read};
+use crate::json::raw_transaction::{
     INPUTS, ISWITNESS, LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble, check_size,
     decode_unfunded,
 };
-use crate::rpc::schema::arguments::Arguments;
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::psbt::version2::PsbtVersion;
-use crate::wallet::psbt::without_signatures;
-use crate::wallet::{InputState, Psbt};
+use crate::schema::arguments::Arguments;
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 pub(crate) const JOINPSBTS: Method = Method {
     name: "joinpsbts",

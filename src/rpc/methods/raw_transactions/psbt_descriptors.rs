@@ -3,14 +3,14 @@
 use std::collections::{HashMap, HashSet};
 
 use quarry_core::primitives::PubkeyHash;
+use quarry_wallet::{DerivedKey, Psbt};
 use serde_json::json;
 
 use super::psbt::{PSBT, fill_previous, finalize_all, processed, psbt_argument};
 use super::sign::{SIGHASH_TYPE, check_hash_type};
-use crate::rpc::error::RpcError;
-use crate::rpc::json::scan_objects;
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::{DerivedKey, Psbt};
+use crate::error::RpcError;
+use crate::json::scan_objects;
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 pub(crate) const DESCRIPTORPROCESSPSBT: Method = Method {
     name: "descriptorprocesspsbt",

@@ -1,17 +1,17 @@
 //! `decodepsbt` and `analyzepsbt`.
 
 use quarry_core::primitives::{Amount, Encode, Transaction};
+use quarry_wallet::psbt::version2::{
+    HAS_SIGHASH_SINGLE, INPUTS_MODIFIABLE, OUTPUTS_MODIFIABLE, PsbtVersion,
+};
+use quarry_wallet::{FeeRate, InputState, Psbt, PsbtKey};
 use serde_json::{Map, Value, json};
 
 use super::psbt::{PSBT, psbt_argument, states};
-use crate::rpc::json::amount::{amount, signed_amount};
-use crate::rpc::json::core_types;
-use crate::rpc::json::script_asm::asm;
-use crate::rpc::schema::method::{Call, Method, RpcResult};
-use crate::wallet::psbt::version2::{
-    HAS_SIGHASH_SINGLE, INPUTS_MODIFIABLE, OUTPUTS_MODIFIABLE, PsbtVersion,
-};
-use crate::wallet::{FeeRate, InputState, Psbt, PsbtKey};
+use crate::json::amount::{amount, signed_amount};
+use crate::json::core_types;
+use crate::json::script_asm::asm;
+use crate::schema::method::{Call, Method, RpcResult};
 
 pub(crate) const DECODEPSBT: Method = Method {
     name: "decodepsbt",

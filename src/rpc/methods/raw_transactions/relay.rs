@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use quarry_chain::ChainReader;
 use quarry_core::primitives::{
     Amount, Block, BlockHash, COIN, Coin, Decode, Encode, Transaction, Txid,
 };
+use quarry_mempool::{Policy, RejectClass, RejectError, TxSource, TxSubmission};
 use serde_json::json;
 
-use crate::chain::ChainReader;
-use crate::mempool::{Policy, RejectClass, RejectError, TxSource, TxSubmission};
-use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::json::core_types;
-use crate::rpc::json::core_types::TxView;
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::error::{RpcError, code, db_read};
+use crate::json::core_types;
+use crate::json::core_types::TxView;
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 pub(crate) const MAX_FEE_RATE: Param = optional(
     "maxfeerate",

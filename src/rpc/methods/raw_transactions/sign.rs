@@ -5,14 +5,14 @@ use std::collections::HashMap;
 use quarry_core::keys::{SecretKey, SighashCache, signed_script};
 use quarry_core::primitives::{Amount, Coin, Encode, OutPoint, PubkeyHash, Script, Transaction};
 use quarry_core::util::input::trim;
+use quarry_wallet::service::spend;
 use serde_json::{Value, json};
 
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::raw_transaction::{check_size, decode, is_signed, outpoint};
-use crate::rpc::results::{SignRawTransaction, SigningError};
-use crate::rpc::schema::arguments::amount_of;
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet_service::spend;
+use crate::error::{RpcError, code};
+use crate::json::raw_transaction::{check_size, decode, is_signed, outpoint};
+use crate::results::{SignRawTransaction, SigningError};
+use crate::schema::arguments::amount_of;
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 pub(crate) const PREVTXS: Param = optional(
     "prevtxs",

@@ -1,11 +1,11 @@
 //! Descriptor methods that need no wallet.
 
+use quarry_wallet::Descriptor;
 use serde_json::{Value, json};
 
-use crate::rpc::error::RpcError;
-use crate::rpc::json::scan_objects::{check_length, range_of};
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::Descriptor;
+use crate::error::RpcError;
+use crate::json::scan_objects::{check_length, range_of};
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 pub(crate) const GETDESCRIPTORINFO: Method = Method {
     name: "getdescriptorinfo",

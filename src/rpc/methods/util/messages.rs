@@ -5,9 +5,9 @@ use base64::engine::general_purpose::STANDARD;
 use quarry_core::keys::{SecretKey, message_signer, sign_message};
 use serde_json::{Value, json};
 
-use crate::rpc::error::RpcError;
-use crate::rpc::methods::raw_transactions::sign::key_of;
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, required};
+use crate::error::RpcError;
+use crate::methods::raw_transactions::sign::key_of;
+use crate::schema::method::{Call, Kind, Method, RpcResult, required};
 
 pub(crate) const SIGNMESSAGEWITHPRIVKEY: Method = Method {
     name: "signmessagewithprivkey",

@@ -5,13 +5,13 @@ pub(crate) mod messages;
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, Script};
+use quarry_mempool::MAX_TARGET;
 use serde_json::{Map, Value, json};
 
-use crate::mempool::MAX_TARGET;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
-use crate::rpc::schema::arguments::amount_of;
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::error::{RpcError, code};
+use crate::json::amount::amount;
+use crate::schema::arguments::amount_of;
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 pub(crate) const ESTIMATE_MODE: Param = optional(
     "estimate_mode",

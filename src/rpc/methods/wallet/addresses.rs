@@ -4,20 +4,20 @@ use std::collections::{BTreeSet, HashSet};
 
 use quarry_core::primitives::{Amount, PubkeyHash, Script};
 use quarry_core::util::input::{excerpt, trim};
+use quarry_core::util::limits::small_in_tests;
+use quarry_wallet::service::OpenWallet;
+use quarry_wallet::service::addresses::{draw, groupings, labelled};
+use quarry_wallet::{
+    AddressCoins, BalanceContext, Balances, Branch, OwnedAddress, TxStore, Wallet, check_label,
+};
 use serde_json::{Map, Value, json};
 
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::json::amount::amount;
-use crate::rpc::json::raw_transaction::listed_address;
-use crate::rpc::results::{DecimalAmount, GetAddressBalance};
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{
-    self, AddressCoins, BalanceContext, Balances, Branch, OwnedAddress, TxStore, Wallet,
-    check_label,
-};
-use crate::wallet_service::OpenWallet;
-use crate::wallet_service::addresses::{draw, groupings, labelled};
+use crate::context::RpcContext;
+use crate::error::{RpcError, code, db_read};
+use crate::json::amount::amount;
+use crate::json::raw_transaction::listed_address;
+use crate::results::{DecimalAmount, GetAddressBalance};
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 /// The wildcard label, which cannot be assigned to an address.
 const ANY_LABEL: &str = "*";
@@ -364,7 +364,7 @@ pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcE
 /// Transactions from which on an address's balance is taken from a loaded wallet that has it.
 /// Reading fewer from the chain is as fast, and waits for no wallet.
 fn many_transactions() -> usize {
-    crate::limit(2_000, 100)
+    small_in_tests(2_000, 100)
 }
 
 /// The number of transactions and the balances of any address. A wallet may be at a later tip than
@@ -391,7 +391,7 @@ fn address_balance(
     }
     let at = BalanceContext {
         tip_height: reader.tip().height,
-        coinbase_maturity: wallet::coinbase_confirmations(context.spec()),
+        coinbase_maturity: quarry_wallet::coinbase_confirmations(context.spec()),
     };
     let coins = AddressCoins::read(at, address, reader.each_address_coin(&address), &involved);
     Ok((

@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use quarry_core::util::input;
+use quarry_wallet::{GAP_LIMIT, KdfParams, Wallet, WalletError};
 use serde_json::{Map, Value, json};
 
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{GAP_LIMIT, KdfParams, Wallet, WalletError};
+use crate::error::{RpcError, code};
+use crate::json::amount::amount;
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 /// The `walletversion` of current Bitcoin Core wallets, which clients check.
 const WALLET_VERSION: u32 = 169_900;

@@ -6,10 +6,10 @@ use serde_json::json;
 use super::addresses::address_of;
 use super::descriptors::outpoints;
 use super::options::{AVOID_REUSE, INCLUDE_WATCHONLY, check_avoid_reuse};
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
-use crate::rpc::results::{BlockId, DecimalAmount, GetBalances, GetWalletBalance, WalletBalances};
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::error::{RpcError, code};
+use crate::json::amount::amount;
+use crate::results::{BlockId, DecimalAmount, GetBalances, GetWalletBalance, WalletBalances};
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 pub(crate) const MIN_CONFIRMATIONS: Param = optional(
     "minconf",

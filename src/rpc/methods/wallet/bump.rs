@@ -1,20 +1,20 @@
 //! Fee bumping methods: replace-by-fee and child-pays-for-parent.
 
 use quarry_core::primitives::{Amount, Txid};
+use quarry_wallet::service::fee_bump::{BumpRate, BumpRequest};
+use quarry_wallet::service::{OpenWallet, fee_bump, spend};
+use quarry_wallet::{PreparedTransaction, Psbt};
 use serde_json::{Value, json};
 
 use super::fees;
 use super::fees::{FEES, FeeReason, OLD_CONF_TARGET};
 use super::psbt::fill;
 use super::send::recipients;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
-use crate::rpc::json::raw_transaction::REPLACEABLE;
-use crate::rpc::methods::raw_transactions::psbt::{PSBT_VERSION, psbt_version};
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{PreparedTransaction, Psbt};
-use crate::wallet_service::fee_bump::{BumpRate, BumpRequest};
-use crate::wallet_service::{OpenWallet, fee_bump, spend};
+use crate::error::{RpcError, code};
+use crate::json::amount::amount;
+use crate::json::raw_transaction::REPLACEABLE;
+use crate::methods::raw_transactions::psbt::{PSBT_VERSION, psbt_version};
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 const TXID: Param = required(
     "txid",

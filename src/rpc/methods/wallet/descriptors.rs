@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quarry_core::primitives::{OutPoint, PubkeyHash};
 use quarry_core::util::input::excerpt;
+use quarry_wallet::{Descriptor, DescriptorError, Import, ListedDescriptor};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::addresses::{checked_label, label};
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::raw_transaction::outpoint;
-use crate::rpc::json::scan_objects::{check_count, index, range_of};
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::{Descriptor, DescriptorError, Import, ListedDescriptor};
+use crate::error::{RpcError, code};
+use crate::json::raw_transaction::outpoint;
+use crate::json::scan_objects::{check_count, index, range_of};
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 /// Default number of indexes watched for a ranged descriptor (Bitcoin Core,
 /// `DEFAULT_KEYPOOL_SIZE`).
@@ -84,7 +84,7 @@ fn importdescriptors(call: &Call<'_>) -> RpcResult {
     wallet.with_keys(|wallet| {
         // A locked wallet fails the whole call rather than each request.
         if wallet.is_locked() {
-            return Err(crate::wallet::WalletError::Locked.into());
+            return Err(quarry_wallet::WalletError::Locked.into());
         }
         let mut responses = Vec::with_capacity(requests.len());
         for request in requests {

@@ -1,13 +1,13 @@
 //! Fee rate arguments: an explicit rate, a confirmation target, or the mempool minimum.
 
 use quarry_core::primitives::Amount;
+use quarry_wallet::FeeRate;
 use serde_json::Value;
 
-use crate::rpc::error::RpcError;
-use crate::rpc::methods::util::{ESTIMATE_MODE, check_estimate_mode, conf_target, sat_per_kvb};
-use crate::rpc::schema::arguments::{Arguments, amount_of};
-use crate::rpc::schema::method::{Call, Kind, Param, optional};
-use crate::wallet::FeeRate;
+use crate::error::RpcError;
+use crate::methods::util::{ESTIMATE_MODE, check_estimate_mode, conf_target, sat_per_kvb};
+use crate::schema::arguments::{Arguments, amount_of};
+use crate::schema::method::{Call, Kind, Param, optional};
 
 /// The fee options. Most methods also accept them as top-level parameters.
 pub(crate) const FEES: &[Param] = &[FEE_RATE, CONF_TARGET, ESTIMATE_MODE];

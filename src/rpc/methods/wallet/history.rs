@@ -5,17 +5,17 @@ use std::collections::HashMap;
 
 use quarry_core::primitives::{ChainId, Encode, PubkeyHash, SEQUENCE_FINAL, Transaction};
 use quarry_core::util::input::trim;
+use quarry_wallet::service::{OpenWallet, abandon, wallet_transaction};
+use quarry_wallet::{Payee, Source, TxStatus, WalletTx};
 use serde_json::{Map, Value, json};
 
 use super::options::INCLUDE_WATCHONLY;
-use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::json::amount::{amount, signed_amount};
-use crate::rpc::json::core_types;
-use crate::rpc::schema::method::{
+use crate::error::{RpcError, code, db_read};
+use crate::json::amount::{amount, signed_amount};
+use crate::json::core_types;
+use crate::schema::method::{
     Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
 };
-use crate::wallet::{Payee, Source, TxStatus, WalletTx};
-use crate::wallet_service::{OpenWallet, abandon, wallet_transaction};
 
 /// The wildcard that matches every label.
 const ANY_LABEL: &str = "*";

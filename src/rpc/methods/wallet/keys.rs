@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use quarry_core::keys::{PublicKey, SecretKey};
 use quarry_core::util::input::trim;
+use quarry_wallet::KdfParams;
+use quarry_wallet::{Descriptor, WalletError};
 use serde_json::{Value, json};
 
 use super::addresses::address_of;
 use super::descriptors::import_one;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::methods::util::messages::signature_of;
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::KdfParams;
-use crate::wallet::{Descriptor, WalletError};
+use crate::error::{RpcError, code};
+use crate::methods::util::messages::signature_of;
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 /// Maximum unlock timeout in seconds, about three years (Bitcoin Core, `MAX_SLEEP_TIME`).
 const MAX_UNLOCK_SECONDS: u64 = 100_000_000;

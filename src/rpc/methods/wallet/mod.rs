@@ -1,4 +1,4 @@
-//! Wallet methods. They parse arguments and format results; `wallet_service` does the work.
+//! Wallet methods. They parse arguments and format results; `quarry_wallet::service` does the work.
 
 mod addresses;
 mod admin;
@@ -19,7 +19,7 @@ mod send_options;
 mod simulate;
 mod unspent;
 
-use crate::rpc::schema::method::Method;
+use crate::schema::method::Method;
 
 pub(crate) static METHODS: &[Method] = &[
     history::ABANDONTRANSACTION,

@@ -5,16 +5,16 @@ use std::ops::RangeInclusive;
 
 use quarry_core::primitives::{Amount, OutPoint, PubkeyHash, Transaction, hash160};
 use quarry_core::util::input::excerpt;
+use quarry_wallet::service::OpenWallet;
+use quarry_wallet::service::spend::SpendRequest;
+use quarry_wallet::{Descriptor, WalletCoin};
 use serde_json::Value;
 
 use super::addresses::address_of;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::raw_transaction::{self, REPLACEABLE};
-use crate::rpc::schema::arguments::{Arguments, type_name};
-use crate::rpc::schema::method::{Call, Kind, Param, optional};
-use crate::wallet::{Descriptor, WalletCoin};
-use crate::wallet_service::OpenWallet;
-use crate::wallet_service::spend::SpendRequest;
+use crate::error::{RpcError, code};
+use crate::json::raw_transaction::{self, REPLACEABLE};
+use crate::schema::arguments::{Arguments, type_name};
+use crate::schema::method::{Call, Kind, Param, optional};
 
 pub(crate) const INCLUDE_WATCHONLY: Param = optional(
     "include_watchonly",

@@ -3,19 +3,19 @@
 use std::time::{Duration, Instant};
 
 use itertools::Either;
+use quarry_wallet::service::fate::{
+    ChangeLog, Effect, Fate, PaymentState, Since, id_of, received_by_address,
+};
+use quarry_wallet::service::{Error, NextChange, OpenWallet, idempotency};
+use quarry_wallet::{Total, WalletTx};
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::rpc::error::RpcError;
-use crate::rpc::results::{
+use crate::error::RpcError;
+use crate::results::{
     DecimalAmount, ListPaymentChanges, ListPayments, PaymentEntry, ReceivedAmount, RewardTotals,
 };
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::{Total, WalletTx};
-use crate::wallet_service::fate::{
-    ChangeLog, Effect, Fate, PaymentState, Since, id_of, received_by_address,
-};
-use crate::wallet_service::{Error, NextChange, OpenWallet, idempotency};
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 /// The longest wait for a change, in seconds, so that a vanished client cannot hold a connection forever.
 const MAX_WAIT: u64 = 600;

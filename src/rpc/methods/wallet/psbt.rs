@@ -1,20 +1,20 @@
 //! Wallet methods that fund, update and sign PSBTs (BIP174).
 
 use quarry_core::primitives::Transaction;
+use quarry_wallet::Psbt;
+use quarry_wallet::service::psbt::{add_key_origins, signing_key};
+use quarry_wallet::service::{OpenWallet, spend, wallet_transaction};
 use serde_json::json;
 
 use super::raw::{FUND_OPTIONS, change_position, fund_raw};
-use crate::rpc::error::RpcError;
-use crate::rpc::json::amount::amount;
-use crate::rpc::json::raw_transaction::{LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble};
-use crate::rpc::methods::raw_transactions::psbt::{
+use crate::error::RpcError;
+use crate::json::amount::amount;
+use crate::json::raw_transaction::{LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble};
+use crate::methods::raw_transactions::psbt::{
     PSBT, PSBT_VERSION, fill_previous, finalize_all, processed, psbt_argument, psbt_version,
 };
-use crate::rpc::methods::raw_transactions::sign::{SIGHASH_TYPE, check_hash_type};
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional};
-use crate::wallet::Psbt;
-use crate::wallet_service::psbt::{add_key_origins, signing_key};
-use crate::wallet_service::{OpenWallet, spend, wallet_transaction};
+use crate::methods::raw_transactions::sign::{SIGHASH_TYPE, check_hash_type};
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional};
 
 pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
     name: "walletcreatefundedpsbt",

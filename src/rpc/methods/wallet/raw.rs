@@ -1,6 +1,9 @@
 //! Signing and funding raw transactions.
 
 use quarry_core::primitives::{Amount, Encode, OutPoint, PubkeyHash, Transaction, TxIn};
+use quarry_wallet::service::spend::SpendRequest;
+use quarry_wallet::service::{Error, OpenWallet, spend};
+use quarry_wallet::{PaymentError, PreparedTransaction};
 use serde_json::json;
 
 use super::fees;
@@ -8,14 +11,11 @@ use super::fees::{FEE_PER_KILOBYTE, FEES};
 use super::options::{
     CONFIRMATIONS, FUNDING, TX_OPTIONS, apply_options, check_solvable, lock_inputs,
 };
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
-use crate::rpc::json::raw_transaction::{ISWITNESS, decode, decode_unfunded};
-use crate::rpc::methods::raw_transactions::sign::{PREVTXS, SIGHASH_TYPE, SIGN_RESULT, sign};
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{PaymentError, PreparedTransaction};
-use crate::wallet_service::spend::SpendRequest;
-use crate::wallet_service::{Error, OpenWallet, spend};
+use crate::error::{RpcError, code};
+use crate::json::amount::amount;
+use crate::json::raw_transaction::{ISWITNESS, decode, decode_unfunded};
+use crate::methods::raw_transactions::sign::{PREVTXS, SIGHASH_TYPE, SIGN_RESULT, sign};
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 pub(crate) const SIGNRAWTRANSACTIONWITHWALLET: Method = Method {
     name: "signrawtransactionwithwallet",

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, PubkeyHash};
 use quarry_core::util::input::trim;
+use quarry_wallet::service::OpenWallet;
+use quarry_wallet::service::addresses::labelled;
+use quarry_wallet::{Detail, Received};
 use serde_json::{Value, json};
 
 use super::addresses::address_of;
 use super::balances::MIN_CONFIRMATIONS;
 use super::options::INCLUDE_WATCHONLY;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{Detail, Received};
-use crate::wallet_service::OpenWallet;
-use crate::wallet_service::addresses::labelled;
+use crate::error::{RpcError, code};
+use crate::json::amount::amount;
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 const IMMATURE: Param = optional(
     "include_immature_coinbase",

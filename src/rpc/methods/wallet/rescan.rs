@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
+use crate::error::{RpcError, code};
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional};
 
 pub(crate) const RESCANBLOCKCHAIN: Method = Method {
     name: "rescanblockchain",

@@ -1,24 +1,24 @@
 //! `sendtoaddress`, `sendmany`, `sendfrom` and `mergeoutputs`.
 
 use quarry_core::primitives::{Amount, PubkeyHash, Script};
+use quarry_wallet::PaymentError;
+use quarry_wallet::service::catch_up::{self, Lag};
+use quarry_wallet::service::idempotency::check_payment_id;
+use quarry_wallet::service::pay::{self, Checks, Order, Receipt};
+use quarry_wallet::service::spend::{SpendRequest, TxMetadata};
+use quarry_wallet::service::{Error, coins_to_merge, spend};
+use quarry_wallet::spend::coin_selection::INPUT_BYTES;
 use serde_json::{Map, Value, json};
 
 use super::addresses::{address_of, unique};
 use super::fees;
 use super::fees::{CONF_TARGET, FEE_RATE, FeeReason};
 use super::options::{AVOID_REUSE, check_avoid_reuse, fee_payers, within};
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::raw_transaction::{REPLACEABLE, output_amount};
-use crate::rpc::methods::util::ESTIMATE_MODE;
-use crate::rpc::results::{DecimalAmount, MergeOutputs, SendFrom};
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::PaymentError;
-use crate::wallet::spend::coin_selection::INPUT_BYTES;
-use crate::wallet_service::catch_up::{self, Lag};
-use crate::wallet_service::idempotency::check_payment_id;
-use crate::wallet_service::pay::{self, Checks, Order, Receipt};
-use crate::wallet_service::spend::{SpendRequest, TxMetadata};
-use crate::wallet_service::{Error, coins_to_merge, spend};
+use crate::error::{RpcError, code};
+use crate::json::raw_transaction::{REPLACEABLE, output_amount};
+use crate::methods::util::ESTIMATE_MODE;
+use crate::results::{DecimalAmount, MergeOutputs, SendFrom};
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 /// The argument that leaves the choice of an address to the wallet.
 const ANY_ADDRESS: &str = "*";

@@ -1,6 +1,11 @@
 //! `send` and `sendall`, which broadcast a transaction or return it as a PSBT.
 
 use quarry_core::primitives::{Amount, Encode, OutPoint, PubkeyHash, TxIn};
+use quarry_wallet::service::spend::{SpendRequest, TxMetadata};
+use quarry_wallet::service::{OpenWallet, spend};
+use quarry_wallet::spend::coin_selection::INPUT_BYTES;
+use quarry_wallet::spend::tx_builder::{SEQUENCE_LOCKED, SEQUENCE_REPLACEABLE};
+use quarry_wallet::{PaymentError, PreparedTransaction, Psbt, WalletCoin};
 use serde_json::{Value, json};
 
 use super::addresses::{address_of, unique};
@@ -10,19 +15,14 @@ use super::options::{CONFIRMATIONS, FUNDING, TX_OPTIONS, confirmations, lock_inp
 use super::psbt::{complete_psbt, fill, sign_all};
 use super::raw::{Draft, fund, restore_inputs};
 use super::send::recipients;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
-use crate::rpc::json::raw_transaction;
-use crate::rpc::json::raw_transaction::{REPLACEABLE, TX_VERSION};
-use crate::rpc::methods::raw_transactions::psbt::finalize_all;
-use crate::rpc::methods::util::ESTIMATE_MODE;
-use crate::rpc::schema::arguments::Arguments;
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::spend::coin_selection::INPUT_BYTES;
-use crate::wallet::spend::tx_builder::{SEQUENCE_LOCKED, SEQUENCE_REPLACEABLE};
-use crate::wallet::{PaymentError, PreparedTransaction, Psbt, WalletCoin};
-use crate::wallet_service::spend::{SpendRequest, TxMetadata};
-use crate::wallet_service::{OpenWallet, spend};
+use crate::error::{RpcError, code};
+use crate::json::amount::amount;
+use crate::json::raw_transaction;
+use crate::json::raw_transaction::{REPLACEABLE, TX_VERSION};
+use crate::methods::raw_transactions::psbt::finalize_all;
+use crate::methods::util::ESTIMATE_MODE;
+use crate::schema::arguments::Arguments;
+use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 const INPUTS: &str = "inputs";
 /// Options that control whether the transaction is broadcast.

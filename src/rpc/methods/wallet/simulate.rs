@@ -3,14 +3,14 @@
 use std::collections::{HashMap, HashSet};
 
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction};
+use quarry_wallet::service::spend::previous_coins;
 use serde_json::json;
 
 use super::options::INCLUDE_WATCHONLY;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::signed_amount;
-use crate::rpc::json::raw_transaction::decode_unfunded;
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet_service::spend::previous_coins;
+use crate::error::{RpcError, code};
+use crate::json::amount::signed_amount;
+use crate::json::raw_transaction::decode_unfunded;
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 pub(crate) const SIMULATERAWTRANSACTION: Method = Method {
     name: "simulaterawtransaction",

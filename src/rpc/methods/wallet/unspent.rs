@@ -5,16 +5,16 @@ use std::fmt::Write;
 use std::ops::RangeInclusive;
 
 use quarry_core::primitives::{Amount, OutPoint, PubkeyHash};
+use quarry_mempool::Package;
+use quarry_wallet::service::{AddressDisplay, OpenWallet, WalletContext, origin};
+use quarry_wallet::{Descriptor, ListedCoin, Source};
 use serde::Serialize;
 
 use super::addresses::{hashes, unique};
 use super::balances::MIN_CONFIRMATIONS;
 use super::options::within;
-use crate::mempool::Package;
-use crate::rpc::error::RpcError;
-use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
-use crate::wallet::{Descriptor, ListedCoin, Source};
-use crate::wallet_service::{AddressDisplay, OpenWallet, WalletContext, origin};
+use crate::error::RpcError;
+use crate::schema::method::{Call, Kind, Method, RpcResult, optional};
 
 pub(crate) const LISTUNSPENT: Method = Method {
     name: "listunspent",

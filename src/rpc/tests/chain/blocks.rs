@@ -3,8 +3,8 @@
 use quarry_core::primitives::Encode;
 use serde_json::{Value, json};
 
-use crate::rpc::tests::Node;
-use crate::rpc::tests::schema::assert_as_described;
+use crate::tests::Node;
+use crate::tests::schema::assert_as_described;
 
 /// ```text
 /// 0 - 1 - 2 - 3
@@ -96,7 +96,7 @@ fn blocks_can_be_submitted_invalidated_and_reconsidered() {
     assert_eq!(node.code("submitblock", json!(["xyz"])), -22);
     let mut orphan = blocks[1].clone();
     orphan.header.prev_block = quarry_core::primitives::BlockHash::from_bytes([7; 32]);
-    crate::chain::testing::solve(&mut orphan.header);
+    quarry_chain::testing::solve(&mut orphan.header);
     assert_eq!(
         node.call("submitblock", json!([hex::encode(orphan.to_bytes())])),
         json!("prev-blk-not-found")

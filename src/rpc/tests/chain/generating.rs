@@ -1,10 +1,10 @@
 //! `generateblock` and `generatetoaddress`, after Bitcoin Core's `rpc_generate.py`.
 
+use quarry_chain::testing::{coinbase_coin, pay};
 use quarry_core::primitives::{Block, COIN, Decode, Encode, OutPoint, Transaction};
 use serde_json::{Value, json};
 
-use crate::chain::testing::{coinbase_coin, pay};
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 fn hex(tx: &Transaction) -> Value {
     json!(hex::encode(tx.to_bytes()))

@@ -2,12 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
+use quarry_chain::testing::{coinbase_coin, pay};
 use quarry_core::primitives::{COIN, Encode, OutPoint};
+use quarry_mempool::TxSource;
 use serde_json::{Value, json};
 
-use crate::chain::testing::{coinbase_coin, pay};
-use crate::mempool::TxSource;
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 fn hex(value: &impl Encode) -> String {
     hex::encode(value.to_bytes())

@@ -1,10 +1,10 @@
 //! Merkle proofs whose depth differs from the block's tree (B25 in `tests/faults.md`).
 
+use quarry_chain::testing::{coinbase_coin, pay};
 use quarry_core::primitives::{COIN, Encode, Txid, sha256d, write_compact_size};
 use serde_json::json;
 
-use crate::chain::testing::{coinbase_coin, pay};
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 /// B25: a proof that matches a block's Merkle root but presents an inner node as a txid proves
 /// nothing (CVE-2017-12842).

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use quarry_chain::testing::{coinbase_coin, key, key_hash, pay};
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Block, COIN, Encode, Transaction};
 use serde_json::{Value, json};
 
-use crate::chain::testing::{coinbase_coin, key, key_hash, pay};
-use crate::rpc::tests::Node;
-use crate::rpc::tests::schema::assert_as_described;
+use crate::tests::Node;
+use crate::tests::schema::assert_as_described;
 
 /// Calls a method and checks the result against its schema.
 fn call(node: &Node, method: &str, params: Value) -> Value {

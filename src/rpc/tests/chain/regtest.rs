@@ -3,17 +3,17 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use quarry_chain::events::{ChainEvent, Event};
+use quarry_chain::testing::{TestChain, coinbase_coin, key, key_hash, pay};
 use quarry_core::keys::sign_input;
 use quarry_core::primitives::{COIN, Encode, OutPoint, Transaction, Txid};
+use quarry_mempool::testing::Running;
+use quarry_mempool::{Policy, TxSource};
+use quarry_miner::testing::{sleep_briefly, wait_until};
+use quarry_wallet::{Branch, test_keys};
 use serde_json::{Value, json};
 
-use crate::chain::testing::{TestChain, coinbase_coin, key, key_hash, pay};
-use crate::events::{ChainEvent, Event};
-use crate::mempool::testing::Running;
-use crate::mempool::{self, Policy, TxSource};
-use crate::miner::testing::{sleep_briefly, wait_until};
-use crate::rpc::tests::Node;
-use crate::wallet::{Branch, test_keys};
+use crate::tests::Node;
 
 /// Calls a method and checks its result against the documented schema.
 fn call(node: &Node, method: &str, params: Value) -> Value {
@@ -180,7 +180,8 @@ fn dropped_transaction_stays_out_after_a_restart() {
     let start = || {
         let (handle, file) = (chain.handle().clone(), chain.dir.path().join("mempool.dat"));
         Running::from(
-            mempool::spawn_with_file(handle, Policy::default(), chain.as_clock(), file).unwrap(),
+            quarry_mempool::spawn_with_file(handle, Policy::default(), chain.as_clock(), file)
+                .unwrap(),
         )
     };
     start().handle().add_dropped_blocking(vec![Arc::clone(&tx)]);

@@ -2,11 +2,11 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use quarry_chain::testing::{coinbase_coin, pay};
 use quarry_core::primitives::COIN;
 use serde_json::{Value, json};
 
-use crate::chain::testing::{coinbase_coin, pay};
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 /// Two branches alternate as the active chain, as the longer one is repeatedly invalidated and
 /// reconsidered:

@@ -4,16 +4,16 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quarry_chain::testing::{coinbase_coin, pay, solve};
 use quarry_core::consensus::height_push;
 use quarry_core::primitives::{
     Amount, Block, BlockHash, BlockHeader, COIN, CompactTarget, Decode, Encode, MerkleRoot,
     OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, UncheckedAmount,
 };
+use quarry_http::testing::exchange;
 use serde_json::{Value, json};
 
-use crate::chain::testing::{coinbase_coin, pay, solve};
-use crate::http::testing::exchange;
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 /// Builds a block from a template as a miner would, without the proof of work.
 fn assemble(template: &Value) -> Block {

@@ -1,11 +1,11 @@
 //! Basic wallet spending and raw transaction submission.
 
+use quarry_chain::testing::{coinbase_coin, pay};
 use quarry_core::primitives::{COIN, Encode};
+use quarry_wallet::{KdfParams, Wallet};
 use serde_json::{Value, json};
 
-use crate::chain::testing::{coinbase_coin, pay};
-use crate::rpc::tests::Node;
-use crate::wallet::{KdfParams, Wallet};
+use crate::tests::Node;
 
 fn generate(node: &Node, count: u32, address: &Value) -> Value {
     node.call("generatetoaddress", json!([count, address]))
@@ -279,6 +279,6 @@ fn stray_characters_around_a_name_or_a_passphrase_do_not_count() {
     node.call("unloadwallet", json!(["shop\n"]));
 
     // Release 0.5.0 kept the blank at the end of a name.
-    crate::wallet::Wallet::create(node.dir.path().join("wallets/shop .json"), None).unwrap();
+    quarry_wallet::Wallet::create(node.dir.path().join("wallets/shop .json"), None).unwrap();
     assert_eq!(node.call("loadwallet", json!(["shop "]))["name"], "shop ");
 }

@@ -4,7 +4,7 @@ use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, hash160};
 use serde_json::{Map, Value, json};
 
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 const EXTERNAL: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 const OTHER: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";

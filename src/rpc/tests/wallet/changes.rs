@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use quarry_wallet::service::fate::Direction;
 use serde_json::{Value, json};
 
 use super::states::EXTERNAL;
-use crate::rpc::tests::Node;
-use crate::wallet_service::fate::Direction;
+use crate::tests::Node;
 
 /// A client that keeps the state of each payment.
 #[derive(Clone)]

@@ -1,14 +1,13 @@
 //! Arguments that third-party clients send, and the result keys that they read.
 
+use quarry_chain::testing::key;
+use quarry_wallet::service::WalletService;
+use quarry_wallet::with_checksum;
 use serde_json::{Value, json};
 
-use crate::chain::testing::key;
-use crate::rpc::Client;
-use crate::rpc::tests::Node;
-use crate::wallet::with_checksum;
-use crate::wallet_service::WalletService;
-
 use super::spending::text;
+use crate::Client;
+use crate::tests::Node;
 
 const EXTERNAL: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 

@@ -1,12 +1,12 @@
 //! Signing, scanning and mining with descriptors, with and without a wallet, and `gethdkeys`.
 
+use quarry_chain::testing::{coinbase_coin, key, pay};
 use quarry_core::keys::Address;
 use quarry_core::primitives::{COIN, Encode, OutPoint, Transaction};
 use serde_json::{Value, json};
 
 use super::spending::text;
-use crate::chain::testing::{coinbase_coin, key, pay};
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 const RANGED: &str = "pkh(tprv8ZgxMBicQKsPd7Uf69XL1XwhmjHopUGep8GuEiJDZmbQz6o58LninorQAfcKZWARbtRtfnLcJ5MQ2AtHcQJCCRUcMRvmDUjyEmNUWwx8UbK/0/*)";

@@ -1,10 +1,10 @@
 //! Each change in the state of a payment causes one event, in the words of the history.
 
+use quarry_wallet::service::WalletService;
 use serde_json::json;
 
 use super::states::EXTERNAL;
-use crate::rpc::tests::Node;
-use crate::wallet_service::WalletService;
+use crate::tests::Node;
 
 fn events(node: &Node, wallets: &WalletService) -> Vec<String> {
     let mut receiver = wallets.subscribe();

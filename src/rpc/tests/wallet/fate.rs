@@ -2,14 +2,14 @@
 
 use std::sync::atomic::Ordering;
 
+use quarry_chain::testing::{key, key_hash, pay};
 use quarry_core::primitives::{COIN, Encode, OutPoint};
 use serde_json::{Value, json};
 
 use super::changes::Follower;
 use super::spending::text;
 use super::states::EXTERNAL;
-use crate::chain::testing::{key, key_hash, pay};
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 impl Node {
     pub(super) fn state_of(&self, wallet: &str, txid: &Value) -> String {
@@ -336,7 +336,7 @@ fn wallet_that_was_only_read_can_be_replaced_and_loaded() {
     assert_eq!(balance(), Some(50.0));
     let wallets = node.dir.path().join("wallets");
     std::fs::remove_dir_all(&wallets).unwrap();
-    crate::wallet::Wallet::create(wallets.join("shop.json"), None).unwrap();
+    quarry_wallet::Wallet::create(wallets.join("shop.json"), None).unwrap();
     assert!(
         node.context
             .wallet

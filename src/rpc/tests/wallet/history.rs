@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use serde_json::{Value, json};
 
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 use super::spending::text;
 

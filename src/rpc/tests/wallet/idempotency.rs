@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::states::EXTERNAL;
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 fn order(amount: u32, id: &str) -> Value {
     json!({ "address": EXTERNAL, "amount": amount, "id": id })

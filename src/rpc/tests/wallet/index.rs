@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::PathBuf;
 
+use quarry_chain::testing::{coinbase_coin, key, key_hash, pay};
+use quarry_wallet::{LOOKAHEAD, Wallet};
 use serde_json::{Value, json};
 
-use crate::chain::testing::{coinbase_coin, key, key_hash, pay};
-use crate::rpc::tests::Node;
-use crate::wallet::{LOOKAHEAD, Wallet};
+use crate::tests::Node;
 
 const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
@@ -50,7 +50,7 @@ fn large_wallet() -> Node {
 
 fn import_key_1(node: &Node) {
     let key = key(1).to_wif(node.chain.reader().spec().wif_version);
-    let descriptor = crate::wallet::with_checksum(format!("pkh({})", &*key));
+    let descriptor = quarry_wallet::with_checksum(format!("pkh({})", &*key));
     let imported = node.call(
         "importdescriptors",
         json!([[{ "desc": descriptor, "timestamp": 0 }]]),
@@ -173,7 +173,7 @@ fn corruption_that_a_call_finds_fails_only_that_call() {
         let position = bytes.len() * tenth / 10;
         bytes[position] ^= 1;
         fs::write(file, bytes).unwrap();
-        crate::storage::clear_block_cache();
+        quarry_chain::storage::clear_block_cache();
         node.call("loadwallet", json!([""]));
         for (method, params) in [
             ("listunspent", json!([0])),

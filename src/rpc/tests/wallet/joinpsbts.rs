@@ -1,9 +1,9 @@
 //! `joinpsbts`.
 
+use quarry_chain::testing::{coinbase_coin, key};
 use serde_json::{Value, json};
 
-use crate::chain::testing::{coinbase_coin, key};
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 #[test]
 fn joined_psbt_drops_signatures_and_can_be_signed_again() {

@@ -1,12 +1,12 @@
 //! Methods that need wallet keys: PSBT signing, key import and export, and locking.
 
+use quarry_chain::testing::{coinbase_coin, key, pay};
 use quarry_core::keys::Address;
 use quarry_core::primitives::{COIN, Encode};
 use serde_json::{Value, json};
 
 use super::spending::text;
-use crate::chain::testing::{coinbase_coin, key, pay};
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 /// A watch-only wallet funds a PSBT, an offline wallet signs it, and the node broadcasts it.
 #[test]

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::states::EXTERNAL;
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 /// Returns a node whose default wallet has a payment that waits for block 6, and a backup with that payment.
 fn waiting_payment() -> (Node, Value, Value) {

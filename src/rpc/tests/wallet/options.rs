@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 const OTHER: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
@@ -107,7 +107,7 @@ fn only_fundrawtransaction_adds_to_preselected_inputs_by_default() {
 fn spending_continues_at_the_change_address_cap() {
     let node = Node::new();
     node.mine_to_wallet("", 1);
-    let most = crate::wallet_service::spend::MAX_CHANGE_ADDRESSES;
+    let most = quarry_wallet::service::spend::max_change_addresses();
     for number in 0..most + 5 {
         node.wallet_call("", "sendtoaddress", json!([EXTERNAL_ADDRESS, 0.01]));
         if number % 20 == 0 {

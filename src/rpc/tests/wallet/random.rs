@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, HashSet};
 use std::fs;
 use std::mem::discriminant;
 
+use quarry_chain::testing::{key, key_hash, pay};
 use quarry_core::keys::sign_input;
 use quarry_core::primitives::{Block, Coin, OutPoint, Script, Transaction, Txid, coins_of};
+use quarry_mempool::TxSource;
+use quarry_wallet::naive_model::NaiveWallet;
+use quarry_wallet::service::OpenWallet;
+use quarry_wallet::{TxStatus, coinbase_confirmations};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use serde_json::json;
 
 use super::changes::Follower;
-use crate::chain::testing::{key, key_hash, pay};
-use crate::mempool::TxSource;
-use crate::rpc::tests::Node;
-use crate::wallet::naive_model::NaiveWallet;
-use crate::wallet::{TxStatus, coinbase_confirmations};
-use crate::wallet_service::OpenWallet;
+use crate::tests::Node;
 
 /// The numbers of the wallet's imported key and of another party's key.
 const OURS: u8 = 5;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use quarry_wallet::Wallet;
 use serde_json::{Value, json};
 
 use super::spending::text;
 use super::states::EXTERNAL;
-use crate::rpc::tests::Node;
-use crate::wallet::Wallet;
+use crate::tests::Node;
 
 impl Node {
     /// Pays from the whole default wallet, as `quarry send` does.
@@ -225,7 +225,7 @@ fn restored_phrase_finds_change_beyond_a_gap_before_and_after_its_first_sync() {
             std::path::Path::new(""),
             &phrase,
             None,
-            crate::wallet::KdfParams::DEFAULT,
+            quarry_wallet::KdfParams::DEFAULT,
         )
         .expect("a new file");
         wallet.ensure_account(1).expect("unlocked");

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 /// The simulated change in a wallet's balance.
 fn change(node: &Node, wallet: &str, transactions: &[&Value]) -> f64 {

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::rpc::tests::Node;
-use crate::rpc::tests::schema::assert_as_described;
+use crate::tests::Node;
+use crate::tests::schema::assert_as_described;
 
 impl Node {
     /// Calls a wallet method that must succeed, and checks the result against its schema.

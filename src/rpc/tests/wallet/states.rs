@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 use super::spending::text;
 

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use quarry_chain::events::{ChainEvent, Event};
+use quarry_chain::testing::{coinbase_coin, key, pay};
 use quarry_core::keys::sign_input;
 use quarry_core::os::files::temp_path;
 use quarry_core::primitives::{COIN, Encode, OutPoint};
+use quarry_wallet::{LOOKAHEAD, Outgoing, Wallet};
 use serde_json::{Value, json};
 
-use crate::chain::testing::{coinbase_coin, key, pay};
-use crate::events::{ChainEvent, Event};
-use crate::rpc::sync_wallets;
-use crate::rpc::tests::Node;
-use crate::wallet::{LOOKAHEAD, Outgoing, Wallet};
+use crate::sync_wallets;
+use crate::tests::Node;
 
 /// How long each of two branches stays active: enough to look up a wallet's blocks, but not to read
 /// them all.
@@ -333,7 +333,7 @@ fn restore_finds_change_after_many_unsent_transactions() {
         std::path::Path::new(""),
         &phrase,
         None,
-        crate::wallet::KdfParams::DEFAULT,
+        quarry_wallet::KdfParams::DEFAULT,
     )
     .expect("writable directory");
     restored.draw(1).expect("writable directory");
@@ -359,7 +359,7 @@ fn unconfirmed_change_is_found_without_the_journal() {
     // new ones.
     large.ensure_account(1).expect("writable directory");
     let mut asked = 0;
-    let found = large.discover(1, crate::wallet::LOOKAHEAD, |_| {
+    let found = large.discover(1, quarry_wallet::LOOKAHEAD, |_| {
         asked += 1;
         (LOOKAHEAD + 1..=LOOKAHEAD + 2_000).contains(&asked)
     });
@@ -394,7 +394,7 @@ fn restore_finds_payments_to_the_first_address() {
         std::path::Path::new(""),
         &phrase,
         None,
-        crate::wallet::KdfParams::DEFAULT,
+        quarry_wallet::KdfParams::DEFAULT,
     )
     .expect("writable directory");
     node.call("loadwallet", json!(["again"]));

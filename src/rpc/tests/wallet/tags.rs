@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 
 use super::states::EXTERNAL;
-use crate::rpc::tests::Node;
+use crate::tests::Node;
 
 const OTHER: &str = "mfcGAzvis9JQAb6avB6WBGiGrgWzLxuGaC";
 const COPY: &str = "copy";

@@ -8,21 +8,22 @@ use std::borrow::Cow;
 use hashlink::LinkedHashMap;
 use itertools::Itertools;
 use quarry_core::primitives::{BlockHash, Txid, sha256, unix_now};
+use quarry_core::util::limits::small_in_tests;
 
 use super::cursor::{Cursor, HistoryEnd, LogPosition, Since};
-use crate::wallet::{TxStatus, TxStore, WalletTx};
-use crate::wallet_service::active_chain::{SETTLED_DEPTH, is_used_up_to, last_active};
-use crate::wallet_service::{Error, OpenWallet, WalletContext};
+use crate::service::active_chain::{SETTLED_DEPTH, is_used_up_to, last_active};
+use crate::service::{Error, OpenWallet, WalletContext};
+use crate::{TxStatus, TxStore, WalletTx};
 
 /// The number of confirmed payments after which a list ends with its block. With more, a new client
 /// would keep the wallet locked for longer.
 fn page_size() -> usize {
-    crate::limit(10_000, 8)
+    small_in_tests(10_000, 8)
 }
 
 /// The changes of one transaction store that its chain does not show, numbered in order.
 #[derive(Debug)]
-pub(crate) struct ChangeLog {
+pub struct ChangeLog {
     position: LogPosition,
     /// The unconfirmed payments, by the number of their latest change.
     unconfirmed: LinkedHashMap<Txid, u64>,
@@ -70,7 +71,7 @@ impl ChangeLog {
     ///
     /// # Errors
     /// The wallet's history does not continue the cursor's, or cannot be read.
-    pub(crate) fn since<'a>(
+    pub fn since<'a>(
         &mut self,
         context: &WalletContext,
         open: &'a OpenWallet<'_>,

@@ -8,7 +8,7 @@ use quarry_core::primitives::BlockHash;
 
 /// What a client knows of a wallet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Cursor {
+pub struct Cursor {
     /// The tip as of which it knows the confirmed payments, and the height of that block.
     pub(super) block: (BlockHash, u32),
     /// The number up to which it has heard of confirmations.
@@ -40,14 +40,18 @@ pub(crate) struct LogPosition {
 
 /// From where a client wants the changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Since {
+pub enum Since {
+    /// From the wallet's first payment.
     Start,
+    /// From the present, without any earlier change.
     Now,
+    /// From where an earlier response has ended.
     Cursor(Cursor),
 }
 
 impl Since {
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    /// Reads an empty text, `now` or a cursor.
+    pub fn parse(text: &str) -> Option<Self> {
         let mut fields = match text.trim() {
             "" => return Some(Self::Start),
             "now" => return Some(Self::Now),

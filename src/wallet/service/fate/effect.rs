@@ -5,8 +5,8 @@ use quarry_core::primitives::{Amount, PubkeyHash};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::wallet::{Payee, WalletTx};
-use crate::wallet_service::OpenWallet;
+use crate::service::OpenWallet;
+use crate::{Payee, WalletTx};
 
 /// Who pays whom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -30,16 +30,18 @@ impl Direction {
 }
 
 /// What a transaction means to the wallet's owner.
-pub(crate) struct Effect {
-    pub(crate) direction: Direction,
+pub struct Effect {
+    /// Whether the wallet pays or is paid.
+    pub direction: Direction,
     /// The outputs without the change.
-    pub(crate) outputs: Vec<Payee>,
+    pub outputs: Vec<Payee>,
     /// The value of `outputs`, or the net amount if others have added inputs.
-    pub(crate) amount: Amount,
+    pub amount: Amount,
 }
 
 impl Effect {
-    pub(crate) fn of(open: &OpenWallet<'_>, tx: &WalletTx) -> Self {
+    /// Works out the effect of a transaction on the wallet.
+    pub fn of(open: &OpenWallet<'_>, tx: &WalletTx) -> Self {
         let net = tx.balance_change();
         let (direction, outputs) = if !tx.is_outgoing() || net > 0 {
             (Direction::Received, tx.credits.to_vec())
@@ -62,10 +64,7 @@ impl Effect {
 }
 
 /// Returns what a transaction pays to each address of the wallet, apart from change, in output order.
-pub(crate) fn received_by_address(
-    open: &OpenWallet<'_>,
-    tx: &WalletTx,
-) -> Vec<(PubkeyHash, Amount)> {
+pub fn received_by_address(open: &OpenWallet<'_>, tx: &WalletTx) -> Vec<(PubkeyHash, Amount)> {
     let is_joint = tx.fee.is_none() && !tx.debits.is_empty();
     let mut outputs = if tx.is_outgoing() && !is_joint {
         without_change(open, tx)

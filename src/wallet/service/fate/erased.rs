@@ -3,11 +3,11 @@
 
 use std::collections::HashMap;
 
+use quarry_chain::ChainReader;
+use quarry_chain::storage::StorageError;
 use quarry_core::primitives::{Transaction, Txid};
 
-use crate::chain::ChainReader;
-use crate::storage::StorageError;
-use crate::wallet_service::side_blocks;
+use crate::service::side_blocks;
 
 /// Whether the node has disconnected the block of a reward that the active chain lacks.
 pub(super) fn is_erased_reward(reader: &ChainReader, reward: &Transaction) -> bool {

@@ -5,17 +5,17 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::PathBuf;
 use std::{fmt, fs, io};
 
+use quarry_chain::ChainReader;
+use quarry_chain::storage::BodyState;
 use quarry_core::os::files::{Readers, create_private_dir_all, write_atomic};
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::format::count;
 use quarry_core::util::log;
 
 use super::{ChangeLog, Direction, Effect, Fate, PaymentState};
-use crate::chain::ChainReader;
-use crate::storage::BodyState;
-use crate::wallet::{MissingAncestor, TxStatus, TxStore, WalletTx};
-use crate::wallet_service::active_chain::last_active;
-use crate::wallet_service::{OpenWallet, WalletContext};
+use crate::service::active_chain::last_active;
+use crate::service::{OpenWallet, WalletContext};
+use crate::{MissingAncestor, TxStatus, TxStore, WalletTx};
 
 /// A payment that is first seen deeper in the chain causes no event. Otherwise a download would
 /// report the wallet's whole history.

@@ -10,10 +10,9 @@ mod versions;
 
 use std::fmt;
 
-pub(crate) use changes::ChangeLog;
-pub(crate) use cursor::Since;
-pub use effect::Direction;
-pub(crate) use effect::{Effect, received_by_address};
+pub use changes::ChangeLog;
+pub use cursor::Since;
+pub use effect::{Direction, Effect, received_by_address};
 pub(super) use erased::ErasedRewards;
 pub use events::PaymentEvent;
 pub(super) use events::Reporter;
@@ -23,11 +22,11 @@ pub(crate) use repeats::{repeated_by, waiting_equal};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub(super) use versions::cancelled_by;
-pub(crate) use versions::id_of;
+pub use versions::id_of;
 
 use super::context::WalletContext;
 use super::open::OpenWallet;
-use crate::wallet::{MissingAncestor, TxStatus, WalletTx};
+use crate::{MissingAncestor, TxStatus, WalletTx};
 
 /// Confirmations below which a block is often replaced on a network with short blocks.
 pub(crate) const SHALLOW_DEPTH: u32 = 6;
@@ -67,8 +66,10 @@ impl PaymentState {
 
 /// The state of a payment with its cause. No state is final, because a reorg of any depth is possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub enum Fate {
+    /// The active chain has it.
     Confirmed,
+    /// The mempool has it.
     InMempool,
     /// The wallet broadcasts it once the mempool accepts it.
     Inactive,
@@ -84,12 +85,13 @@ pub(crate) enum Fate {
     Cancelled(Txid),
     /// This transaction makes the same payment with another fee.
     Replaced(Txid),
+    /// The node has evidence that it cannot arrive.
     Lost(Loss),
 }
 
 /// The evidence that a payment cannot confirm without a reorg.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Loss {
+pub enum Loss {
     /// The block at this height spends an input of it or of an ancestor.
     /// The transaction that does so is named if it pays one of the same recipients.
     Conflict(u32, Option<Txid>),
@@ -98,7 +100,8 @@ pub(crate) enum Loss {
 }
 
 impl Fate {
-    pub(crate) fn of(context: &WalletContext, open: &OpenWallet<'_>, tx: &WalletTx) -> Self {
+    /// Decides what has become of a transaction.
+    pub fn of(context: &WalletContext, open: &OpenWallet<'_>, tx: &WalletTx) -> Self {
         match tx.place {
             TxStatus::Block { .. } => return Self::Confirmed,
             TxStatus::Mempool => return Self::InMempool,
@@ -138,7 +141,8 @@ impl Fate {
         }
     }
 
-    pub(crate) const fn state(self) -> PaymentState {
+    /// The state that users see, without its cause.
+    pub const fn state(self) -> PaymentState {
         match self {
             Self::Confirmed => PaymentState::Confirmed,
             Self::InMempool => PaymentState::Pending,
@@ -149,7 +153,8 @@ impl Fate {
         }
     }
 
-    pub(crate) const fn replaced_by(self) -> Option<Txid> {
+    /// The transaction that has taken this one's place.
+    pub const fn replaced_by(self) -> Option<Txid> {
         match self {
             Self::Replaced(txid) => Some(txid),
             _ => None,
@@ -157,7 +162,7 @@ impl Fate {
     }
 
     /// Explains a state other than confirmed or in the mempool.
-    pub(crate) fn reason(self) -> Option<String> {
+    pub fn reason(self) -> Option<String> {
         let reason: &str = match self {
             Self::Confirmed | Self::InMempool => return None,
             Self::Inactive => {

@@ -6,9 +6,9 @@ use itertools::Itertools;
 use quarry_core::primitives::{Amount, PubkeyHash, Transaction, Txid};
 
 use super::{Fate, PaymentState};
-use crate::wallet::{Payee, WalletTx};
-use crate::wallet_service::active_chain::SETTLED_DEPTH;
-use crate::wallet_service::{Error, OpenWallet, WalletContext, history};
+use crate::service::active_chain::SETTLED_DEPTH;
+use crate::service::{Error, OpenWallet, WalletContext, history};
+use crate::{Payee, WalletTx};
 
 fn outputs(tx: &Transaction) -> impl Iterator<Item = (PubkeyHash, Amount)> {
     let outputs = tx.outputs.iter();

@@ -7,8 +7,8 @@ use itertools::Itertools;
 use quarry_core::primitives::{Amount, ChainId, Transaction, Txid};
 
 use super::Effect;
-use crate::wallet::{Payee, TxStatus, TxStore, Wallet, WalletTx};
-use crate::wallet_service::{OpenWallet, WalletContext, wallet_transaction};
+use crate::service::{OpenWallet, WalletContext, wallet_transaction};
+use crate::{Payee, TxStatus, TxStore, Wallet, WalletTx};
 
 /// Finds the other version of `tx` that is confirmed or in the mempool, or else the one that the
 /// wallet sends instead of `tx`.
@@ -65,7 +65,7 @@ pub(super) fn similar(open: &OpenWallet<'_>, tx: &WalletTx) -> Option<Txid> {
 }
 
 /// Returns the idempotency key of a transaction, or of another version of it.
-pub(crate) fn id_of<'a>(
+pub fn id_of<'a>(
     context: &WalletContext,
     open: &'a OpenWallet<'_>,
     tx: &WalletTx,

@@ -10,7 +10,7 @@ use std::collections::HashSet;
 
 use quarry_core::primitives::{Amount, Coin, OutPoint, compact_size_len};
 
-use crate::wallet::error::PaymentError;
+use crate::error::PaymentError;
 
 /// Maximum size of a built transaction in bytes: Bitcoin Core's relay limit
 /// (`MAX_STANDARD_TX_WEIGHT` / 4).
@@ -20,7 +20,7 @@ pub(crate) const MAX_TX_BYTES: u64 = 100_000;
 const FIXED_BYTES: u64 = 4 + 4;
 /// Outpoint 36, script length 1, signature push 1 + 72, key push 1 + 33, sequence 4. A low-S DER
 /// signature has at most 71 bytes, plus one for the sighash type.
-pub(crate) const INPUT_BYTES: u64 = 36 + 1 + 73 + 34 + 4;
+pub const INPUT_BYTES: u64 = 36 + 1 + 73 + 34 + 4;
 /// Value 8, script length 1, script 25.
 pub(super) const OUTPUT_BYTES: u64 = 8 + 1 + 25;
 

@@ -1,6 +1,6 @@
 //! Tests of coin selection order, fees, change and conservation of value.
 
-use crate::wallet::testing::DUST_LIMIT;
+use crate::testing::DUST_LIMIT;
 use proptest::prelude::*;
 use quarry_core::primitives::{COIN, PubkeyHash, Txid};
 

@@ -1,10 +1,10 @@
 //! Specific reorg, conflict and abandonment scenarios for the transaction store.
 
+use quarry_chain::storage::TableDb;
 use quarry_core::keys::{SecretKey, sign_input};
 
 use super::*;
-use crate::storage::TableDb;
-use crate::wallet::tx_store::HistoryMark;
+use crate::tx_store::HistoryMark;
 
 /// Returns a confirmed UTXO of the wallet.
 fn our_coin(model: &Model) -> OutPoint {

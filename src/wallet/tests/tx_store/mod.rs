@@ -9,11 +9,9 @@ use quarry_core::primitives::{
     PubkeyHash, Transaction, Txid, coins_of,
 };
 
-use crate::wallet::naive_model::NaiveWallet;
-use crate::wallet::testing::transaction;
-use crate::wallet::{
-    BlockConflict, ListedCoin, TxRecord, TxStatus, TxStore, WalletBalances, WalletTx,
-};
+use crate::naive_model::NaiveWallet;
+use crate::testing::transaction;
+use crate::{BlockConflict, ListedCoin, TxRecord, TxStatus, TxStore, WalletBalances, WalletTx};
 
 mod cases;
 

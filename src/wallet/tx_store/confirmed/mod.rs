@@ -17,7 +17,9 @@ use std::collections::BTreeMap;
 use std::ops::{RangeFrom, RangeInclusive};
 
 use itertools::{Either, Itertools};
+use quarry_chain::storage::{AnyTable, Order, Table};
 use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Txid};
+use quarry_core::util::limits::small_in_unit_tests;
 use rows::{
     AddressRow, CoinRow, Location, OutputRow, Position, RawTxid, TxRow, descending, key,
     output_key, position,
@@ -27,14 +29,16 @@ use tables::{CoinIndex, Transactions};
 
 use super::Total;
 use super::transaction::{TxStatus, WalletTx};
-use crate::storage::{AnyTable, Order, Table};
 
 /// The bits of a UTXO's kind. Coinbase outputs may be immature, and those without value accumulate
 /// once the subsidy ends (after 4,950 blocks on regtest).
 const MINED: u8 = 1;
 const ZERO_VALUE: u8 = 2;
+
 /// The coins of an address with more transactions are filtered from all coins, not sorted in memory.
-const MAX_SORTED: usize = if cfg!(test) { 8 } else { 50_000 };
+fn max_sorted() -> usize {
+    small_in_unit_tests(50_000, 8)
+}
 
 /// The wallet's confirmed transactions, with indexes of their unspent outputs.
 #[derive(Debug, Clone, Default)]
@@ -426,7 +430,7 @@ impl Confirmed {
     pub(super) fn coins_of(&self, hash: PubkeyHash) -> impl Iterator<Item = (OutPoint, Coin)> {
         if self
             .address(&hash)
-            .is_some_and(|it| it.transactions > MAX_SORTED)
+            .is_some_and(|it| it.transactions > max_sorted())
         {
             return Either::Left(
                 self.coins_at(0..=u32::MAX)

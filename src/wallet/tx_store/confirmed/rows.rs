@@ -1,10 +1,10 @@
 //! The keys and rows of the tables of confirmed transactions. A change needs a new version of the
-//! wallet index (`wallet_service::index`).
+//! wallet index (`service::index`).
 
 use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Txid};
 use serde::{Deserialize, Serialize};
 
-use crate::wallet::tx_store::{Payee, Total, TxStatus, WalletTx};
+use crate::tx_store::{Payee, Total, TxStatus, WalletTx};
 
 /// A transaction's height and its index in the block. Integers in keys are big-endian, so that
 /// positions sort in chain order.
@@ -95,7 +95,7 @@ pub(super) struct OutputRow {
     pub coin: Coin,
     /// The index of its transaction in the block.
     pub index: u32,
-    /// See [`TxStore::origin`](crate::wallet::TxStore::origin).
+    /// See [`TxStore::origin`](crate::TxStore::origin).
     pub origin: u32,
     pub spender: Option<RawTxid>,
 }

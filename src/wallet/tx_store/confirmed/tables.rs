@@ -5,14 +5,20 @@ use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
 use itertools::Itertools;
+use quarry_chain::storage::{Order, Table};
+use quarry_core::util::limits::small_in_unit_tests;
 
 use super::rows::{CoinRow, Position, TxRow, position};
-use crate::storage::{Order, Table};
 
 /// The heights that share a row of bits.
-const PAGE: u8 = if cfg!(test) { 8 } else { 128 };
+fn page_heights() -> u8 {
+    small_in_unit_tests(128, 8)
+}
+
 /// Fewer rewards of one page are read faster one by one.
-const MIN_SCANNED: usize = PAGE as usize / 4;
+fn min_scanned() -> usize {
+    usize::from(page_heights()) / 4
+}
 
 /// Transactions by position.
 #[derive(Debug, Clone, Default)]
@@ -57,7 +63,7 @@ impl Transactions {
 
     /// Returns the first outputs of the rewards at `heights`, which must ascend.
     fn reward_coins(&self, heights: &[u32]) -> Vec<CoinRow> {
-        if heights.len() < MIN_SCANNED {
+        if heights.len() < min_scanned() {
             let rows = heights
                 .iter()
                 .filter_map(|it| self.rewards.get(&position(*it, 0)));
@@ -89,7 +95,7 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
         }
         let (page, bit) = (
             Self::page_of(key),
-            1 << (Self::height_of(key) % u32::from(PAGE)),
+            1 << (Self::height_of(key) % u32::from(page_heights())),
         );
         let others = self.bits.get(&page).map_or(0, |bits| *bits & !bit);
         match row.map_or(others, |_| others | bit) {
@@ -112,7 +118,7 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
             .bits
             .range(Self::page_of(*keys.start())..=*keys.end(), order);
         let rewards = pages.flat_map(move |(page, bits)| {
-            let set = (0..PAGE).filter(|bit| *bits >> bit & 1 == 1);
+            let set = (0..page_heights()).filter(|bit| *bits >> bit & 1 == 1);
             let heights = set.map(|bit| Self::height_of(page) + u32::from(bit));
             let heights = heights.filter(|it| keys.contains(&Self::with_height(page, *it)));
             let mut coins = transactions.reward_coins(&heights.collect_vec());
@@ -127,7 +133,7 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
     }
 
     fn page_of(key: [u8; N]) -> [u8; N] {
-        Self::with_height(key, Self::height_of(key) & !u32::from(PAGE - 1))
+        Self::with_height(key, Self::height_of(key) & !u32::from(page_heights() - 1))
     }
 
     fn height_of(key: [u8; N]) -> u32 {

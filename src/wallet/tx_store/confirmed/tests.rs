@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::wallet::Payee;
+use crate::Payee;
 
 /// Returns the UTXOs left by a list of transactions, in chain order.
 fn unspent(list: &[WalletTx]) -> Vec<(OutPoint, Coin)> {

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::thread;
 
+use quarry_chain::{ChainHandle, ChainOptions, ChainWriter, system_clock};
 use quarry_core::consensus::{ChainSpec, GenesisPayout};
 use quarry_core::primitives::{
     Amount, Block, CompactTarget, OutPoint, PubkeyHash, Script, Transaction, TxOut,
 };
-use quarry_node::chain::{self, ChainHandle, ChainOptions, ChainWriter, system_clock};
-use quarry_node::miner::generate_block_blocking;
+use quarry_miner::generate_block_blocking;
 use tempfile::TempDir;
 
 pub use crate::block::OwnCoin;
@@ -56,7 +56,7 @@ impl Chain {
             sync_writes: false,
             ..ChainOptions::default()
         };
-        let (handle, writer) = chain::open(&dir.path().join("db"), spec, options)
+        let (handle, writer) = quarry_chain::open(&dir.path().join("db"), spec, options)
             .expect("the directory is empty and writable");
         Self {
             handle,

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, Encode};
-use quarry_node::node::write_record;
+use quarry_node::write_record;
 
 use crate::harness;
 

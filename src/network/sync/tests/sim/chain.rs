@@ -11,8 +11,8 @@ use itertools::Itertools;
 use quarry_core::consensus::{BLOCK_VERSION, ChainSpec, HeaderChain};
 use quarry_core::primitives::{BlockHash, BlockHeader, MerkleRoot, Work};
 
-use crate::network::limits::MISSING_WINDOW;
-use crate::network::sync::{
+use crate::limits::MISSING_WINDOW;
+use crate::sync::{
     BlockValidationResult, CandidateTips, ChainSnapshot, HeadersValidationResult, PeerStatus,
 };
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quarry_chain::PreparedBlock;
 use quarry_core::consensus::min_relay_height;
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode, Transaction, Work};
 
@@ -9,15 +10,14 @@ use super::host::{Host, peer_id};
 use super::links::Message;
 use super::plan::{Behaviour, SECOND};
 use super::world::{SimEvent, World};
-use crate::chain::PreparedBlock;
-use crate::network::limits::MISSING_WINDOW;
-use crate::network::sync::{
+use crate::limits::MISSING_WINDOW;
+use crate::sync::{
     BlockValidationResult, BlocksResponse, CandidateTips, CheckedHeaders, Download, HeadersPresync,
     HeadersValidationResult, PeerKey, PresyncError, RequestFailure, RequestId, SyncAction,
     SyncEvent, SyncMisbehavior, check_work,
 };
-use crate::network::testing::ms;
-use crate::network::{BanAction, Misbehavior};
+use crate::testing::ms;
+use crate::{BanAction, Misbehavior};
 
 /// Duration of a background validation task, in milliseconds.
 const TASK_MILLIS: u64 = 5;

@@ -10,10 +10,8 @@ use super::super::headers::work;
 use super::chain::{BlockStore, Chain};
 use super::plan::Behaviour;
 use super::traffic::OpenRequest;
-use crate::network::Scores;
-use crate::network::sync::{
-    CandidateTips, ChainSnapshot, PeerKey, PeerStatus, RequestId, Sync, SyncEvent,
-};
+use crate::Scores;
+use crate::sync::{CandidateTips, ChainSnapshot, PeerKey, PeerStatus, RequestId, Sync, SyncEvent};
 
 /// Unix time at the start of every simulation.
 const EPOCH: u64 = 1_700_000_000;

@@ -2,7 +2,7 @@
 
 use quarry_core::primitives::{BlockHash, BlockHeader};
 
-use crate::network::sync::{PeerKey, PeerStatus, RequestId};
+use crate::sync::{PeerKey, PeerStatus, RequestId};
 
 /// A simulated P2P message.
 #[derive(Debug, Clone)]

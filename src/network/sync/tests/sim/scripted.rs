@@ -8,8 +8,8 @@ use super::host::Host;
 use super::links::{Link, Message, Session};
 use super::plan::Behaviour;
 use super::world::{SimEvent, World};
-use crate::network::sync::{PeerKey, Reconstructing, RequestId, Sync, SyncEvent};
-use crate::network::testing::ms;
+use crate::sync::{PeerKey, Reconstructing, RequestId, Sync, SyncEvent};
+use crate::testing::ms;
 
 fn new_host(number: usize, behaviour: Behaviour, store: &BlockStore) -> Host {
     Host::new(number, behaviour, 0, store, Chain::new(store.genesis))

@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use super::links::Message;
 use super::world::World;
-use crate::network::req_resp::{ReceivedBytes, ResponseMeter};
-use crate::network::sync::{Arrivals, RequestId};
-use crate::network::testing::ms;
+use crate::req_resp::{ReceivedBytes, ResponseMeter};
+use crate::sync::{Arrivals, RequestId};
+use crate::testing::ms;
 
 /// A request whose response has not been delivered.
 pub(crate) struct OpenRequest {

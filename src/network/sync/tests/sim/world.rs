@@ -11,7 +11,7 @@ use super::driver::Task;
 use super::host::Host;
 use super::links::{Link, Message, Session};
 use super::plan::{FAILURES_END, LAST_BLOCKS, Plan, SECOND, ScheduledChange, SimRng, TIE_BREAKER};
-use crate::network::sync::{PeerKey, RequestFailure, RequestId, SyncEvent, SyncMisbehavior};
+use crate::sync::{PeerKey, RequestFailure, RequestId, SyncEvent, SyncMisbehavior};
 
 /// Interval of a host's timer tick, in milliseconds.
 const TICK: u64 = 500;
