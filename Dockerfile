@@ -17,6 +17,7 @@ RUN if command -v c++ && ls /usr/lib/llvm-*/lib/libclang*.so* /usr/lib/llvm-*/li
 # RocksDB and the other dependencies are built in a layer of their own, from the manifests and empty
 # crates, so that a source change does not rebuild them. Every declared bench needs a file.
 WORKDIR /build
+ENV ROCKSDB_FROM_SOURCE=1
 COPY Cargo.toml Cargo.lock ./
 COPY src/core/Cargo.toml src/core/
 COPY src/chain/Cargo.toml src/chain/

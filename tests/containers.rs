@@ -147,6 +147,11 @@ mod without_docker {
     }
 
     #[test]
+    fn rocksdb_is_compiled_unless_a_conda_client_delivers_it() {
+        run_script("tests/containers/rocksdb.sh");
+    }
+
+    #[test]
     fn summary_names_failed_and_skipped_tests_and_keeps_the_exit_status() {
         run_script("tests/containers/summary.sh");
     }

@@ -18,7 +18,9 @@ cp "$root/deploy/image" deploy/
 stub() { { echo '#!/bin/sh' && cat; } > "$1" && chmod +x "$1"; }
 
 stub deploy/setup <<< '[ ! -e lacks-tools ]'
-stub deploy/rocksdb <<< 'shift && exec "$@"'
+stub deploy/rocksdb << 'END'
+if [ "$1" = --dir ]; then echo rocksdb; else shift && exec "$@"; fi
+END
 stub deploy/notices << 'END'
 echo notices | tee -a collected > "$1/NOTICES"
 END
@@ -47,6 +49,9 @@ echo first > source
 check "the image is built" quietly image
 check "it has the binary of this machine" holds first
 check "its Dockerfile has only the last stage" test "$(grep -c '^FROM\|--from' context/Dockerfile)" = 1
+mkdir rocksdb && touch rocksdb/THIRD-PARTY-NOTICES-ROCKSDB
+quietly image
+check "the notices of conda-forge's RocksDB are added" test -f context/out/doc/THIRD-PARTY-NOTICES-ROCKSDB
 echo second > source
 rm -r context
 quietly image

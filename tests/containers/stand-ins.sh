@@ -78,7 +78,8 @@ make_builder() {
         \( -not -path 'deps/*' -o -name '*.rlib' -o -name '*.rmeta' -o -name '*.so' -o -name '*.d' \) \
         -type f -print0 | tar -c --null --files-from=-) | docker cp - "$container:/target/release"
     # The cached unity build of RocksDB, at the same path, because the path is part of Cargo's fingerprint.
-    rocksdb=$("$root/deploy/rocksdb" --dir)
+    ROCKSDB_FROM_SOURCE=1 "$root/deploy/rocksdb" --env > /dev/null
+    rocksdb=$(ROCKSDB_FROM_SOURCE=1 "$root/deploy/rocksdb" --dir)
     tar -C / -c "${rocksdb#/}/librocksdb.a" | docker cp - "$container:/"
     docker commit --change "ENV XDG_CACHE_HOME=${XDG_CACHE_HOME:-$HOME/.cache}" --change "ENV CARGO_HOME=$cargo_home CARGO_TARGET_DIR=/target CARGO_NET_OFFLINE=true" \
         "$container" "$builder" > /dev/null
