@@ -241,15 +241,18 @@ mod tests {
         let mut columns = column_descriptors();
         columns.push(ColumnFamilyDescriptor::new("index", index_options()));
         drop(rocksdb::DB::open_cf_descriptors(&database_options(), &dir, columns).unwrap());
-        let log = std::fs::read_to_string(dir.path().join("LOG")).unwrap();
-        let mut settings = log
+        let files = std::fs::read_dir(&dir).unwrap();
+        let newest = files
+            .map(|file| file.unwrap().file_name().into_string().unwrap())
+            .filter(|name| name.starts_with("OPTIONS-"))
+            .max();
+        let stored = std::fs::read_to_string(dir.path().join(newest.unwrap())).unwrap();
+        let settings: Vec<_> = stored
             .lines()
-            .filter(|line| line.contains("Options.compression: "));
-        assert_eq!(settings.clone().count(), column::ALL.len() + 2, "{log}");
-        assert!(
-            settings.all(|line| line.ends_with("NoCompression")),
-            "{log}"
-        );
+            .filter_map(|line| line.trim().strip_prefix("compression="))
+            .collect();
+        // The other two are the default column family and the index.
+        assert_eq!(settings, ["kNoCompression"; column::ALL.len() + 2]);
     }
 
     #[test]
