@@ -42,7 +42,7 @@ jobs:
             ~/.cargo/registry
             ~/.cache/quarry/rocksdb-*
             ~/.cache/quarry-ci
-          key: ci-${{ hashFiles('**/Cargo.toml', '**/Cargo.lock', 'tests/rustc-wrapper', 'deploy/rocksdb') }}
+          key: ci-${{ hashFiles('**/Cargo.toml', '**/Cargo.lock', 'tests/rustc-wrapper', 'deploy/rocksdb*') }}
           restore-keys: ci-
 
       # Network namespaces, loop devices and mounts need root.
