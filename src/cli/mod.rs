@@ -1,4 +1,4 @@
-//! The command-line interface. This is the only module that prints.
+//! The command-line interface. This is the only crate that prints.
 //!
 //! | module | purpose |
 //! |---|---|

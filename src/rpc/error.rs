@@ -1,5 +1,5 @@
 //! RPC errors, with Bitcoin Core's error codes (`rpc/protocol.h`), and the mapping from other
-//! modules' errors.
+//! crates' errors.
 
 use std::fmt::Display;
 

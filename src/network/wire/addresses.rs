@@ -1,5 +1,5 @@
 //! Messages of the peer address exchange protocol. IDs and addresses stay raw bytes here; the
-//! `network` module parses them.
+//! rest of this crate parses them.
 
 use prost::Message;
 

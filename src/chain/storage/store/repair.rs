@@ -1,7 +1,7 @@
 //! Access to a possibly corrupt database: read-only opening, RocksDB repair, scans that skip
 //! unreadable ranges, and entry-by-entry comparison.
 //!
-//! `chain::reindex` and `chain::verify` interpret the results.
+//! `crate::reindex` and `crate::verify` interpret the results.
 
 use itertools::{EitherOrBoth, Itertools};
 use quarry_core::primitives::{BlockHeader, HEADER_LEN};
